@@ -76,7 +76,7 @@ spec:
         https://api.anthropic.com:443:
           x-api-key:
             secret: model-credentials/token # pragma: allowlist secret
-            env: ANTHROPIC_API_KEY
+            env: KAGENT_CREDENTIAL_C8AD6D207FE085CC
         https://repository-tools.example.com:443:
           authorization:
             secret: repository-tools/authorization # pragma: allowlist secret
@@ -90,12 +90,12 @@ spec:
         https://api.anthropic.com:443:
           x-api-key:
             secret: model-credentials/token # pragma: allowlist secret
-            env: ANTHROPIC_API_KEY
+            env: KAGENT_CREDENTIAL_C8AD6D207FE085CC
       neededBy:
         https://api.anthropic.com:443: ModelConfig/default-model
   digests:
     /:
-      actorTemplate: release-manager-runtime-7cb15aca8521@sha256:0aafc9cace1d1f48b56059264654ac00a98c4924d6ae04259b018ed3cddb7e21
+      actorTemplate: release-manager-runtime-227535d0537f@sha256:9bb0fcf68ce1b990988c9281234d962e16a11db63cd24402d70ee2287d3d7bb3
     /reviewer:
-      actorTemplate: release-manager-runtime-reviewer-eea1f7c89fcc@sha256:c49436e4972695eca4ce81109882c037b86563e044d32320dafaaac21038f85a
-  revision: sha256:d525ae3d5257798289f355b0821297ede4e8008ba9c67f863444c0394f1e7bee
+      actorTemplate: release-manager-runtime-reviewer-872e4f41dee8@sha256:848299cf22a0d1bbd947bc5f99bf3b9424f6a14b9ecc2ec5f27eabe4c0473e5f
+  revision: sha256:3f4a0beea165341819caf878a8c2bb9c33e2c7f3ea86983b5996cfadf3fd72d0

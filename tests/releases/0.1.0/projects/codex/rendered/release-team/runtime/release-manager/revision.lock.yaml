@@ -78,7 +78,7 @@ spec:
           authorization:
             prefix: "Bearer "
             secret: model-credentials/token # pragma: allowlist secret
-            env: OPENAI_API_KEY
+            env: KAGENT_CREDENTIAL_C8AD6D207FE085CC
         https://repository-tools.example.com:443:
           authorization:
             secret: repository-tools/authorization # pragma: allowlist secret
@@ -93,12 +93,12 @@ spec:
           authorization:
             prefix: "Bearer "
             secret: model-credentials/token # pragma: allowlist secret
-            env: OPENAI_API_KEY
+            env: KAGENT_CREDENTIAL_C8AD6D207FE085CC
       neededBy:
         https://api.openai.com:443: ModelConfig/default-model
   digests:
     /:
-      actorTemplate: release-manager-runtime-c501d57b70f0@sha256:11f7140075735225d7086e8dcef2970b2e41e058c0ce566526b3be4d48a6d3d5
+      actorTemplate: release-manager-runtime-8f138b83ff49@sha256:4649885858af6f577f9f68ddae9cd72c0f5cf6f165273dd07596e823aa20f1bc
     /reviewer:
-      actorTemplate: release-manager-runtime-reviewer-31fa22225e47@sha256:75c96e75ebe34633bae5bc82387c2892174770ed215efec8275f9a47cb37788a
-  revision: sha256:f9f9150d501874046de2a6ece4ce5514f863317ab4e3706f4decc9ffc8559c52
+      actorTemplate: release-manager-runtime-reviewer-52483842579b@sha256:72e791c115f97340bd0b1912ad7ceb0579c7c6bbfa4683fe263837cdd32eced8
+  revision: sha256:c641a72e83e602bbf2b64d62036a1769a79a0c9421894ed1f730538c9f02cf7b

@@ -48,10 +48,10 @@ spec:
           authorization:
             prefix: "Bearer "
             secret: model-credentials/token # pragma: allowlist secret
-            env: OPENAI_API_KEY
+            env: KAGENT_CREDENTIAL_ECBCF5121582997C
       neededBy:
         https://api.openai.com:443: ModelConfig/model
   digests:
     /:
-      actorTemplate: assistant-runtime-7289d5b5b3e0@sha256:ea2426843dcf10ee93b5d6b143152737da34d79422d9a2769de748f77da51349
-  revision: sha256:2900ce900ad8fd778b61db1395be6922fbc1357574cc583fe27e48606dfca2b0
+      actorTemplate: assistant-runtime-974ba43474ce@sha256:eb0d7f303f113ec0f4c801de364bd28164cc91fa49f5bf4246ff2c8495474aff
+  revision: sha256:a6aa5edb0d32b1e56238448a237ece8fba77e7f11dc845bf0b037382f1f0caa5

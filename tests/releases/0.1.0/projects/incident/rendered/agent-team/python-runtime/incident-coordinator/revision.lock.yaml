@@ -66,7 +66,7 @@ spec:
           authorization:
             prefix: "Bearer "
             secret: model-credentials/token # pragma: allowlist secret
-            env: OPENAI_API_KEY
+            env: KAGENT_CREDENTIAL_ECBCF5121582997C
       neededBy:
         http://kagent-apply.kagent.svc.cluster.local:8085: DedicatedSubAgents
         https://api.openai.com:443: ModelConfig/default-model
@@ -76,14 +76,14 @@ spec:
           authorization:
             prefix: "Bearer "
             secret: model-credentials/token # pragma: allowlist secret
-            env: OPENAI_API_KEY
+            env: KAGENT_CREDENTIAL_ECBCF5121582997C
       neededBy:
         https://api.openai.com:443: ModelConfig/default-model
   digests:
     /:
-      actorTemplate: incident-coordinator-python-runtime-d448aa54ea7b@sha256:6bff23b3b9c9c9ae4f221fc7564d18d5d10301af3f4b23ed06b0547347b63d34
+      actorTemplate: incident-coordinator-python-runtime-28560d1a1d59@sha256:67e14737f83ebe699e53381fdb04f60d993ed2c4792eb2e9264da9f95a2ed7e9
       plugins[0]: sha256:c3ce78add943399ba267745b05464261a2926b6f0878202b8737234c54556ff7
       skills.code-review: sha256:5c26c8d3cd1c87145e30c74f3159ea38cf18e051a2e31e01f6b55ac7fcd92c6c
     /reviewer:
-      actorTemplate: incident-coordinator-python-runtime-reviewer-2488b5fbbaa9@sha256:e5deef321db41a67438637d63170b4aada1623127ef8f5b37b1ecfb2aaed2d26
-  revision: sha256:e9bf92f55e6c675566147b7f85d92fcc5c54a177c8d5245f9fb51563f97a0653
+      actorTemplate: incident-coordinator-python-runtime-reviewer-d85e9eb4103e@sha256:9d656d1758ebb98a97906557aa27a76ba530ca8c724b70c1c18e306fac9d0227
+  revision: sha256:aabb304cf4fb8baae6933a7befa541e5cd3f564d89706a85c2744d642efcd699

@@ -38,10 +38,10 @@ spec:
           authorization:
             prefix: "Bearer "
             secret: model-credentials/token # pragma: allowlist secret
-            env: OPENAI_API_KEY
+            env: KAGENT_CREDENTIAL_ECBCF5121582997C
       neededBy:
         https://api.openai.com:443: ModelConfig/default-model
   digests:
     /:
-      actorTemplate: incident-researcher-python-runtime-c843c6101d65@sha256:e0f99551bf4968ac487aa520085e0de6dd95069e5c415c900f3e05f14b04a445
-  revision: sha256:fdd7666ce2639d12e314ce643b26da2083b0b37c527952bbc11e8793075fa1d0
+      actorTemplate: incident-researcher-python-runtime-e3769e03f4e4@sha256:da3fcad77610f511d85f9382788a8fb6001a6a44b400425f8a1d8821c64f7238
+  revision: sha256:c4ea4dcb8bfd9003c8db2c3cea007774bc1f04b94da540c7314f613a2ad3324d

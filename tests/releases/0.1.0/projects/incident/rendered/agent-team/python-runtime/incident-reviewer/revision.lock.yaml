@@ -38,10 +38,10 @@ spec:
           authorization:
             prefix: "Bearer "
             secret: model-credentials/token # pragma: allowlist secret
-            env: OPENAI_API_KEY
+            env: KAGENT_CREDENTIAL_ECBCF5121582997C
       neededBy:
         https://api.openai.com:443: ModelConfig/default-model
   digests:
     /:
-      actorTemplate: incident-reviewer-python-runtime-b47960dcc159@sha256:7856d55508ea0f5c5aa043587a0e43d1c422bf1b37ec5ab1405bdcb1937d1d11
-  revision: sha256:29544ddf283241ed105036c69d9d0bc0c3abf72b288fbbd7786c4e608bc1ceaa
+      actorTemplate: incident-reviewer-python-runtime-7102657f8432@sha256:14eb83ab729f908afa7a70dbca424f1f69c05621d0a1eb1a75da1e995109bc06
+  revision: sha256:2842418a9201156a67cbbdef6b3f3e61aa7ed7366367b57de223d32013e104f8

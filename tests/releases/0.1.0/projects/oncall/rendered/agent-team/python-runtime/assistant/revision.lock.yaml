@@ -68,7 +68,7 @@ spec:
           authorization:
             prefix: "Bearer "
             secret: model-credentials/token # pragma: allowlist secret
-            env: OPENAI_API_KEY
+            env: KAGENT_CREDENTIAL_ECBCF5121582997C
       neededBy:
         http://kagent-apply.kagent.svc.cluster.local:8085: DedicatedSubAgents
         http://kubernetes-mcp-server.tools.svc.cluster.local:8080: RemoteMCPServer/cluster
@@ -79,13 +79,13 @@ spec:
           authorization:
             prefix: "Bearer "
             secret: model-credentials/token # pragma: allowlist secret
-            env: OPENAI_API_KEY
+            env: KAGENT_CREDENTIAL_ECBCF5121582997C
       neededBy:
         https://api.openai.com:443: ModelConfig/default-model
   digests:
     /:
-      actorTemplate: assistant-python-runtime-259337a7af4b@sha256:1e4da40a7d3372dfde9c8b79259cbd19988760dff44361fb5c86f526c51befd4
+      actorTemplate: assistant-python-runtime-c2160084c341@sha256:6eebc91c5206b403e7ab7adc36bca9b64db9f0261de8a00ca0187438202cdcf8
       skills.triage: sha256:b4ea64974b049b57a46e37db59af892517ce95a7ec4209dd5851185ccb668d82
     /writer:
-      actorTemplate: assistant-python-runtime-writer-4035f8c00189@sha256:d07ceff8e5a672724449b6f672660e5d7f5fdfdfd946619f096f958832e2850e
-  revision: sha256:1d6422454606a794d296653c74bca010e7e5833b36be0df1977906da14825388
+      actorTemplate: assistant-python-runtime-writer-991f47fbdb87@sha256:db54ae525161ad2459d2a610065210a00f403693e96ffb83141dab7a00b9583e
+  revision: sha256:054959a425f47dc9dd920a8eb4efc1a963d7d2c05b2e74440326db6d76941e82

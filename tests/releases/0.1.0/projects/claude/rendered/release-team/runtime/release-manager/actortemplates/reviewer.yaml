@@ -1,7 +1,7 @@
 apiVersion: render.kagent.dev/v1alpha1
 kind: PreparedActorTemplate
 metadata:
-  name: release-manager-runtime-reviewer-eea1f7c89fcc
+  name: release-manager-runtime-reviewer-872e4f41dee8
   namespace: release-team
   annotations:
     kustomize.toolkit.fluxcd.io/substitute: disabled
@@ -9,7 +9,7 @@ metadata:
 spec:
   metadata:
     atespace: release-team
-    name: release-manager-runtime-reviewer-eea1f7c89fcc
+    name: release-manager-runtime-reviewer-872e4f41dee8
   workerSelector:
     matchLabels:
       kagent.dev/worker-pool-name: shared-pool
@@ -20,7 +20,7 @@ spec:
       command:
         - /opt/kagent-runtime/bin/kagent-runtime
       env:
-        - name: ANTHROPIC_API_KEY
+        - name: KAGENT_CREDENTIAL_C8AD6D207FE085CC
           value: kagent-credential-injected
         - name: KAGENT_NAME
           value: release-manager-runtime-reviewer
@@ -43,7 +43,7 @@ spec:
         - name: GIT_SSL_CAINFO
           value: /run/kagent/egress/trust-bundle.pem
         - name: KAGENT_CONFIG_JSON
-          value: '{"model":{"type":"anthropic","model":"claude-sonnet-5-5"},"description":"Review a conclusion for claims that the evidence does not support.","instruction":"Name every claim that the evidence does not support.","stream":true,"name":"reviewer","engine":"claude"}'
+          value: '{"model":{"type":"anthropic","model":"claude-sonnet-5-5","key_variable":"KAGENT_CREDENTIAL_C8AD6D207FE085CC"},"description":"Review a conclusion for claims that the evidence does not support.","instruction":"Name every claim that the evidence does not support.","stream":true,"name":"reviewer","engine":"claude"}'
         - name: KAGENT_AGENT_CARD_JSON
           value: '{"name":"reviewer","description":"Review a conclusion for claims that the evidence does not support.","supportedInterfaces":[{"url":"http://127.0.0.1:80","protocolBinding":"GRPC","protocolVersion":"1.0"}],"version":"v1","capabilities":{"streaming":true},"defaultInputModes":["text","image/png","image/jpeg","image/gif","image/webp","application/pdf"],"defaultOutputModes":["text"],"skills":[]}'
       wakeupProbe:

@@ -1,14 +1,14 @@
 apiVersion: render.kagent.dev/v1alpha1
 kind: PreparedActorTemplate
 metadata:
-  name: release-manager-runtime-c501d57b70f0
+  name: release-manager-runtime-8f138b83ff49
   namespace: release-team
   annotations:
     kustomize.toolkit.fluxcd.io/substitute: disabled
 spec:
   metadata:
     atespace: release-team
-    name: release-manager-runtime-c501d57b70f0
+    name: release-manager-runtime-8f138b83ff49
   workerSelector:
     matchLabels:
       kagent.dev/worker-pool-name: shared-pool
@@ -19,7 +19,7 @@ spec:
       command:
         - /opt/kagent-runtime/bin/kagent-runtime
       env:
-        - name: OPENAI_API_KEY
+        - name: KAGENT_CREDENTIAL_C8AD6D207FE085CC
           value: kagent-credential-injected
         - name: KAGENT_CREDENTIAL_74079E65FEE32ADD
           value: kagent-credential-injected
@@ -46,7 +46,7 @@ spec:
         - name: GIT_SSL_CAINFO
           value: /run/kagent/egress/trust-bundle.pem
         - name: KAGENT_CONFIG_JSON
-          value: '{"model":{"type":"openai","model":"gpt-6.1-terra","base_url":"","api_format":"responses"},"description":"Decides whether a release may go out.","instruction":"You decide whether a release may go out. Have the changes summarized and the risks assessed,\nthen let the conclusion be reviewed before you answer.\n","http_tools":[{"params":{"url":"https://repository-tools.example.com/mcp","headers":{"Authorization":"__KAGENT_ENV[KAGENT_CREDENTIAL_74079E65FEE32ADD]__"},"timeout":30,"terminate_on_close":true},"tools":["list_commits","read_file"],"name":"repository"},{"params":{"url":"http://127.0.0.1:8082/mcp/reviewer","headers":{},"timeout":3600,"sse_read_timeout":3600,"terminate_on_close":true},"tools":["invoke"]}],"stream":true,"name":"release_manager","sub_agents":[{"model":{"type":"openai","model":"gpt-6.1-terra","base_url":"","api_format":"responses"},"http_tools":[{"params":{"url":"https://repository-tools.example.com/mcp","headers":{"Authorization":"__KAGENT_ENV[KAGENT_CREDENTIAL_74079E65FEE32ADD]__"},"timeout":30,"terminate_on_close":true},"tools":["list_commits","read_file"],"name":"repository"}],"stream":true,"name":"summarizer","definition":"summarizer.toml"},{"model":{"type":"openai","model":"gpt-6.1-terra","base_url":"","api_format":"responses"},"http_tools":[{"params":{"url":"https://repository-tools.example.com/mcp","headers":{"Authorization":"__KAGENT_ENV[KAGENT_CREDENTIAL_74079E65FEE32ADD]__"},"timeout":30,"terminate_on_close":true},"tools":["list_commits","read_file"],"name":"repository"}],"stream":true,"name":"assessor","definition":"assessor.toml"}],"engine":"codex"}'
+          value: '{"model":{"type":"openai","model":"gpt-6.1-terra","base_url":"","api_format":"responses","key_variable":"KAGENT_CREDENTIAL_C8AD6D207FE085CC"},"description":"Decides whether a release may go out.","instruction":"You decide whether a release may go out. Have the changes summarized and the risks assessed,\nthen let the conclusion be reviewed before you answer.\n","http_tools":[{"params":{"url":"https://repository-tools.example.com/mcp","headers":{"Authorization":"__KAGENT_ENV[KAGENT_CREDENTIAL_74079E65FEE32ADD]__"},"timeout":30,"terminate_on_close":true},"tools":["list_commits","read_file"],"name":"repository"},{"params":{"url":"http://127.0.0.1:8082/mcp/reviewer","headers":{},"timeout":3600,"sse_read_timeout":3600,"terminate_on_close":true},"tools":["invoke"]}],"stream":true,"name":"release_manager","sub_agents":[{"model":{"type":"openai","model":"gpt-6.1-terra","base_url":"","api_format":"responses","key_variable":"KAGENT_CREDENTIAL_C8AD6D207FE085CC"},"http_tools":[{"params":{"url":"https://repository-tools.example.com/mcp","headers":{"Authorization":"__KAGENT_ENV[KAGENT_CREDENTIAL_74079E65FEE32ADD]__"},"timeout":30,"terminate_on_close":true},"tools":["list_commits","read_file"],"name":"repository"}],"stream":true,"name":"summarizer","definition":"summarizer.toml"},{"model":{"type":"openai","model":"gpt-6.1-terra","base_url":"","api_format":"responses","key_variable":"KAGENT_CREDENTIAL_C8AD6D207FE085CC"},"http_tools":[{"params":{"url":"https://repository-tools.example.com/mcp","headers":{"Authorization":"__KAGENT_ENV[KAGENT_CREDENTIAL_74079E65FEE32ADD]__"},"timeout":30,"terminate_on_close":true},"tools":["list_commits","read_file"],"name":"repository"}],"stream":true,"name":"assessor","definition":"assessor.toml"}],"engine":"codex"}'
         - name: KAGENT_AGENT_CARD_JSON
           value: '{"name":"release_manager","description":"Decides whether a release may go out.","supportedInterfaces":[{"url":"http://127.0.0.1:80","protocolBinding":"GRPC","protocolVersion":"1.0"}],"version":"v1","capabilities":{"streaming":true},"defaultInputModes":["text","image/png","image/jpeg","image/gif","image/webp"],"defaultOutputModes":["text"],"skills":[]}'
         - name: KAGENT_AGENTS_JSON

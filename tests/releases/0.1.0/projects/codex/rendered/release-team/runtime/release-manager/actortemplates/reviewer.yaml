@@ -1,7 +1,7 @@
 apiVersion: render.kagent.dev/v1alpha1
 kind: PreparedActorTemplate
 metadata:
-  name: release-manager-runtime-reviewer-31fa22225e47
+  name: release-manager-runtime-reviewer-52483842579b
   namespace: release-team
   annotations:
     kustomize.toolkit.fluxcd.io/substitute: disabled
@@ -9,7 +9,7 @@ metadata:
 spec:
   metadata:
     atespace: release-team
-    name: release-manager-runtime-reviewer-31fa22225e47
+    name: release-manager-runtime-reviewer-52483842579b
   workerSelector:
     matchLabels:
       kagent.dev/worker-pool-name: shared-pool
@@ -20,7 +20,7 @@ spec:
       command:
         - /opt/kagent-runtime/bin/kagent-runtime
       env:
-        - name: OPENAI_API_KEY
+        - name: KAGENT_CREDENTIAL_C8AD6D207FE085CC
           value: kagent-credential-injected
         - name: KAGENT_NAME
           value: release-manager-runtime-reviewer
@@ -43,7 +43,7 @@ spec:
         - name: GIT_SSL_CAINFO
           value: /run/kagent/egress/trust-bundle.pem
         - name: KAGENT_CONFIG_JSON
-          value: '{"model":{"type":"openai","model":"gpt-6.1-terra","base_url":"","api_format":"responses"},"description":"Review a conclusion for claims that the evidence does not support.","instruction":"Name every claim that the evidence does not support.","stream":true,"name":"reviewer","engine":"codex"}'
+          value: '{"model":{"type":"openai","model":"gpt-6.1-terra","base_url":"","api_format":"responses","key_variable":"KAGENT_CREDENTIAL_C8AD6D207FE085CC"},"description":"Review a conclusion for claims that the evidence does not support.","instruction":"Name every claim that the evidence does not support.","stream":true,"name":"reviewer","engine":"codex"}'
         - name: KAGENT_AGENT_CARD_JSON
           value: '{"name":"reviewer","description":"Review a conclusion for claims that the evidence does not support.","supportedInterfaces":[{"url":"http://127.0.0.1:80","protocolBinding":"GRPC","protocolVersion":"1.0"}],"version":"v1","capabilities":{"streaming":true},"defaultInputModes":["text","image/png","image/jpeg","image/gif","image/webp"],"defaultOutputModes":["text"],"skills":[]}'
       wakeupProbe:

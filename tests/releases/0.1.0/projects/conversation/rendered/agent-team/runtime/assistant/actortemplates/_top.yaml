@@ -1,14 +1,14 @@
 apiVersion: render.kagent.dev/v1alpha1
 kind: PreparedActorTemplate
 metadata:
-  name: assistant-runtime-7289d5b5b3e0
+  name: assistant-runtime-974ba43474ce
   namespace: agent-team
   annotations:
     kustomize.toolkit.fluxcd.io/substitute: disabled
 spec:
   metadata:
     atespace: agent-team
-    name: assistant-runtime-7289d5b5b3e0
+    name: assistant-runtime-974ba43474ce
   workerSelector:
     matchLabels:
       kagent.dev/worker-pool-name: default
@@ -19,7 +19,7 @@ spec:
       command:
         - /opt/kagent-runtime/bin/kagent-runtime
       env:
-        - name: OPENAI_API_KEY
+        - name: KAGENT_CREDENTIAL_ECBCF5121582997C
           value: kagent-credential-injected
         - name: KAGENT_NAME
           value: assistant-runtime
@@ -42,7 +42,7 @@ spec:
         - name: GIT_SSL_CAINFO
           value: /run/kagent/egress/trust-bundle.pem
         - name: KAGENT_CONFIG_JSON
-          value: '{"model":{"type":"openai","model":"scripted","base_url":"","api_format":"chatCompletions"},"description":"","instruction":"Investigate the incident.","stream":true,"name":"assistant","sub_agents":[{"model":{"type":"openai","model":"scripted","base_url":"","api_format":"chatCompletions"},"description":"Looks things up.","instruction":"Look it up.","stream":true,"name":"researcher"}],"compaction":{"interval":3,"overlap_size":2}}'
+          value: '{"model":{"type":"openai","model":"scripted","base_url":"","api_format":"chatCompletions","key_variable":"KAGENT_CREDENTIAL_ECBCF5121582997C"},"description":"","instruction":"Investigate the incident.","stream":true,"name":"assistant","sub_agents":[{"model":{"type":"openai","model":"scripted","base_url":"","api_format":"chatCompletions","key_variable":"KAGENT_CREDENTIAL_ECBCF5121582997C"},"description":"Looks things up.","instruction":"Look it up.","stream":true,"name":"researcher"}],"compaction":{"interval":3,"overlap_size":2}}'
         - name: KAGENT_AGENT_CARD_JSON
           value: '{"name":"assistant","description":"","supportedInterfaces":[{"url":"http://127.0.0.1:80","protocolBinding":"GRPC","protocolVersion":"1.0"}],"version":"v1","capabilities":{"streaming":true},"defaultInputModes":["text","image/png","image/jpeg","image/gif","image/webp","application/pdf"],"defaultOutputModes":["text"],"skills":[]}'
       wakeupProbe:

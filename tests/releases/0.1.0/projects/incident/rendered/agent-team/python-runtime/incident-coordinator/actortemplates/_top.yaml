@@ -1,14 +1,14 @@
 apiVersion: render.kagent.dev/v1alpha1
 kind: PreparedActorTemplate
 metadata:
-  name: incident-coordinator-python-runtime-d448aa54ea7b
+  name: incident-coordinator-python-runtime-28560d1a1d59
   namespace: agent-team
   annotations:
     kustomize.toolkit.fluxcd.io/substitute: disabled
 spec:
   metadata:
     atespace: agent-team
-    name: incident-coordinator-python-runtime-d448aa54ea7b
+    name: incident-coordinator-python-runtime-28560d1a1d59
   workerSelector:
     matchLabels:
       kagent.dev/worker-pool-name: shared-pool
@@ -19,7 +19,7 @@ spec:
       command:
         - /opt/kagent-runtime/bin/kagent-runtime
       env:
-        - name: OPENAI_API_KEY
+        - name: KAGENT_CREDENTIAL_ECBCF5121582997C
           value: kagent-credential-injected
         - name: KAGENT_NAME
           value: incident-coordinator-python-runtime
@@ -44,7 +44,7 @@ spec:
         - name: GIT_SSL_CAINFO
           value: /run/kagent/egress/trust-bundle.pem
         - name: KAGENT_CONFIG_JSON
-          value: '{"model":{"type":"openai","model":"gpt-6.1-terra","base_url":""},"description":"","instruction":"Coordinate the incident investigation.","http_tools":[{"params":{"url":"http://127.0.0.1:8082/mcp/reviewer","headers":{},"timeout":3600,"sse_read_timeout":3600,"terminate_on_close":true},"tools":["invoke"]}],"stream":true,"agent_plugins":{"skills":[{"name":"code-review","source":{"s3":{"endpoint":"https://s3.eu-central-1.amazonaws.com","bucket":"agent-content","key":"plugins/repository-practices.zip","versionId":"3HL4kqtJlcpXroDTDmJ+rmSpXd3dIbrHY","region":"eu-central-1"},"path":"skills/code-review"},"sha256":"5c26c8d3cd1c87145e30c74f3159ea38cf18e051a2e31e01f6b55ac7fcd92c6c"}]},"name":"incident_coordinator","sub_agents":[{"model":{"type":"openai","model":"gpt-6.1-terra","base_url":""},"description":"Research the available evidence before conclusions are drawn.","instruction":"Investigate the available evidence.","stream":true,"name":"researcher"}]}'
+          value: '{"model":{"type":"openai","model":"gpt-6.1-terra","base_url":"","key_variable":"KAGENT_CREDENTIAL_ECBCF5121582997C"},"description":"","instruction":"Coordinate the incident investigation.","http_tools":[{"params":{"url":"http://127.0.0.1:8082/mcp/reviewer","headers":{},"timeout":3600,"sse_read_timeout":3600,"terminate_on_close":true},"tools":["invoke"]}],"stream":true,"agent_plugins":{"skills":[{"name":"code-review","source":{"s3":{"endpoint":"https://s3.eu-central-1.amazonaws.com","bucket":"agent-content","key":"plugins/repository-practices.zip","versionId":"3HL4kqtJlcpXroDTDmJ+rmSpXd3dIbrHY","region":"eu-central-1"},"path":"skills/code-review"},"sha256":"5c26c8d3cd1c87145e30c74f3159ea38cf18e051a2e31e01f6b55ac7fcd92c6c"}]},"name":"incident_coordinator","sub_agents":[{"model":{"type":"openai","model":"gpt-6.1-terra","base_url":"","key_variable":"KAGENT_CREDENTIAL_ECBCF5121582997C"},"description":"Research the available evidence before conclusions are drawn.","instruction":"Investigate the available evidence.","stream":true,"name":"researcher"}]}'
         - name: KAGENT_AGENT_CARD_JSON
           value: '{"name":"incident_coordinator","description":"","supportedInterfaces":[{"url":"http://127.0.0.1:80","protocolBinding":"GRPC","protocolVersion":"1.0"}],"version":"v1","capabilities":{"streaming":true},"defaultInputModes":["text","image/png","image/jpeg","image/gif","image/webp","application/pdf"],"defaultOutputModes":["text"],"skills":[]}'
       wakeupProbe:

@@ -1,7 +1,7 @@
 apiVersion: render.kagent.dev/v1alpha1
 kind: PreparedActorTemplate
 metadata:
-  name: incident-coordinator-python-runtime-reviewer-2488b5fbbaa9
+  name: incident-coordinator-python-runtime-reviewer-d85e9eb4103e
   namespace: agent-team
   annotations:
     kustomize.toolkit.fluxcd.io/substitute: disabled
@@ -9,7 +9,7 @@ metadata:
 spec:
   metadata:
     atespace: agent-team
-    name: incident-coordinator-python-runtime-reviewer-2488b5fbbaa9
+    name: incident-coordinator-python-runtime-reviewer-d85e9eb4103e
   workerSelector:
     matchLabels:
       kagent.dev/worker-pool-name: shared-pool
@@ -20,7 +20,7 @@ spec:
       command:
         - /opt/kagent-runtime/bin/kagent-runtime
       env:
-        - name: OPENAI_API_KEY
+        - name: KAGENT_CREDENTIAL_ECBCF5121582997C
           value: kagent-credential-injected
         - name: KAGENT_NAME
           value: incident-coordinator-python-runtime-reviewer
@@ -43,7 +43,7 @@ spec:
         - name: GIT_SSL_CAINFO
           value: /run/kagent/egress/trust-bundle.pem
         - name: KAGENT_CONFIG_JSON
-          value: '{"model":{"type":"openai","model":"gpt-6.1-terra","base_url":""},"description":"Review a proposed conclusion for unsupported claims.","instruction":"Review the investigation for unsupported conclusions.","stream":true,"name":"reviewer"}'
+          value: '{"model":{"type":"openai","model":"gpt-6.1-terra","base_url":"","key_variable":"KAGENT_CREDENTIAL_ECBCF5121582997C"},"description":"Review a proposed conclusion for unsupported claims.","instruction":"Review the investigation for unsupported conclusions.","stream":true,"name":"reviewer"}'
         - name: KAGENT_AGENT_CARD_JSON
           value: '{"name":"reviewer","description":"Review a proposed conclusion for unsupported claims.","supportedInterfaces":[{"url":"http://127.0.0.1:80","protocolBinding":"GRPC","protocolVersion":"1.0"}],"version":"v1","capabilities":{"streaming":true},"defaultInputModes":["text","image/png","image/jpeg","image/gif","image/webp","application/pdf"],"defaultOutputModes":["text"],"skills":[]}'
       wakeupProbe:

@@ -1,14 +1,14 @@
 apiVersion: render.kagent.dev/v1alpha1
 kind: PreparedActorTemplate
 metadata:
-  name: incident-researcher-python-runtime-c843c6101d65
+  name: incident-researcher-python-runtime-e3769e03f4e4
   namespace: agent-team
   annotations:
     kustomize.toolkit.fluxcd.io/substitute: disabled
 spec:
   metadata:
     atespace: agent-team
-    name: incident-researcher-python-runtime-c843c6101d65
+    name: incident-researcher-python-runtime-e3769e03f4e4
   workerSelector:
     matchLabels:
       kagent.dev/worker-pool-name: shared-pool
@@ -19,7 +19,7 @@ spec:
       command:
         - /opt/kagent-runtime/bin/kagent-runtime
       env:
-        - name: OPENAI_API_KEY
+        - name: KAGENT_CREDENTIAL_ECBCF5121582997C
           value: kagent-credential-injected
         - name: KAGENT_NAME
           value: incident-researcher-python-runtime
@@ -42,7 +42,7 @@ spec:
         - name: GIT_SSL_CAINFO
           value: /run/kagent/egress/trust-bundle.pem
         - name: KAGENT_CONFIG_JSON
-          value: '{"model":{"type":"openai","model":"gpt-6.1-terra","base_url":""},"description":"","instruction":"Investigate the available evidence.","stream":true,"name":"incident_researcher"}'
+          value: '{"model":{"type":"openai","model":"gpt-6.1-terra","base_url":"","key_variable":"KAGENT_CREDENTIAL_ECBCF5121582997C"},"description":"","instruction":"Investigate the available evidence.","stream":true,"name":"incident_researcher"}'
         - name: KAGENT_AGENT_CARD_JSON
           value: '{"name":"incident_researcher","description":"","supportedInterfaces":[{"url":"http://127.0.0.1:80","protocolBinding":"GRPC","protocolVersion":"1.0"}],"version":"v1","capabilities":{"streaming":true},"defaultInputModes":["text","image/png","image/jpeg","image/gif","image/webp","application/pdf"],"defaultOutputModes":["text"],"skills":[]}'
       wakeupProbe:

@@ -1,14 +1,14 @@
 apiVersion: render.kagent.dev/v1alpha1
 kind: PreparedActorTemplate
 metadata:
-  name: assistant-python-runtime-259337a7af4b
+  name: assistant-python-runtime-c2160084c341
   namespace: agent-team
   annotations:
     kustomize.toolkit.fluxcd.io/substitute: disabled
 spec:
   metadata:
     atespace: agent-team
-    name: assistant-python-runtime-259337a7af4b
+    name: assistant-python-runtime-c2160084c341
   workerSelector:
     matchLabels:
       kagent.dev/worker-pool-name: default
@@ -19,7 +19,7 @@ spec:
       command:
         - /opt/kagent-runtime/bin/kagent-runtime
       env:
-        - name: OPENAI_API_KEY
+        - name: KAGENT_CREDENTIAL_ECBCF5121582997C
           value: kagent-credential-injected
         - name: KAGENT_NAME
           value: assistant-python-runtime
@@ -44,7 +44,7 @@ spec:
         - name: GIT_SSL_CAINFO
           value: /run/kagent/egress/trust-bundle.pem
         - name: KAGENT_CONFIG_JSON
-          value: '{"model":{"type":"openai","model":"gpt-6.1-terra","base_url":""},"description":"Answers questions about the team''s services.","instruction":"You answer questions about the team''s services.\nSay so when you do not know.\n","http_tools":[{"params":{"url":"http://127.0.0.1:8082/mcp/writer","headers":{},"timeout":3600,"sse_read_timeout":3600,"terminate_on_close":true},"tools":["invoke"]},{"params":{"url":"http://kubernetes-mcp-server.tools.svc.cluster.local:8080/mcp","headers":{},"timeout":30,"terminate_on_close":true},"tools":["events_list","pods_list","pods_log"],"pin":"sha256:30f33fa5799529a7957382de4b17e14274e8b1b41455f649974c224bdca7d305","pin_is_complete":false,"name":"cluster"},{"params":{"url":"http://kubernetes-mcp-server.tools.svc.cluster.local:8080/mcp","headers":{},"timeout":30,"terminate_on_close":true},"tools":["pods_delete"],"pin":"sha256:392b30e28c85785153710896ff774eeb1cd813506867fc3f6e3b7c7efa38bba7","pin_is_complete":false,"name":"cluster","require_approval":true}],"stream":true,"agent_plugins":{"skills":[{"name":"triage","source":{"git":{"url":"https://github.com/example/agents.git","commit":"aefe56e928c40071f1de90b2491dffa1e6cb528f"},"path":"skills/triage"},"sha256":"b4ea64974b049b57a46e37db59af892517ce95a7ec4209dd5851185ccb668d82"}]},"name":"assistant"}'
+          value: '{"model":{"type":"openai","model":"gpt-6.1-terra","base_url":"","key_variable":"KAGENT_CREDENTIAL_ECBCF5121582997C"},"description":"Answers questions about the team''s services.","instruction":"You answer questions about the team''s services.\nSay so when you do not know.\n","http_tools":[{"params":{"url":"http://127.0.0.1:8082/mcp/writer","headers":{},"timeout":3600,"sse_read_timeout":3600,"terminate_on_close":true},"tools":["invoke"]},{"params":{"url":"http://kubernetes-mcp-server.tools.svc.cluster.local:8080/mcp","headers":{},"timeout":30,"terminate_on_close":true},"tools":["events_list","pods_list","pods_log"],"pin":"sha256:30f33fa5799529a7957382de4b17e14274e8b1b41455f649974c224bdca7d305","pin_is_complete":false,"name":"cluster"},{"params":{"url":"http://kubernetes-mcp-server.tools.svc.cluster.local:8080/mcp","headers":{},"timeout":30,"terminate_on_close":true},"tools":["pods_delete"],"pin":"sha256:392b30e28c85785153710896ff774eeb1cd813506867fc3f6e3b7c7efa38bba7","pin_is_complete":false,"name":"cluster","require_approval":true}],"stream":true,"agent_plugins":{"skills":[{"name":"triage","source":{"git":{"url":"https://github.com/example/agents.git","commit":"aefe56e928c40071f1de90b2491dffa1e6cb528f"},"path":"skills/triage"},"sha256":"b4ea64974b049b57a46e37db59af892517ce95a7ec4209dd5851185ccb668d82"}]},"name":"assistant"}'
         - name: KAGENT_AGENT_CARD_JSON
           value: '{"name":"assistant","description":"Answers questions about the team''s services.","supportedInterfaces":[{"url":"http://127.0.0.1:80","protocolBinding":"GRPC","protocolVersion":"1.0"}],"version":"v1","capabilities":{"streaming":true},"defaultInputModes":["text","image/png","image/jpeg","image/gif","image/webp","application/pdf"],"defaultOutputModes":["text"],"skills":[]}'
       wakeupProbe:

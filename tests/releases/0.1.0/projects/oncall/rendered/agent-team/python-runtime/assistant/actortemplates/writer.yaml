@@ -1,7 +1,7 @@
 apiVersion: render.kagent.dev/v1alpha1
 kind: PreparedActorTemplate
 metadata:
-  name: assistant-python-runtime-writer-4035f8c00189
+  name: assistant-python-runtime-writer-991f47fbdb87
   namespace: agent-team
   annotations:
     kustomize.toolkit.fluxcd.io/substitute: disabled
@@ -9,7 +9,7 @@ metadata:
 spec:
   metadata:
     atespace: agent-team
-    name: assistant-python-runtime-writer-4035f8c00189
+    name: assistant-python-runtime-writer-991f47fbdb87
   workerSelector:
     matchLabels:
       kagent.dev/worker-pool-name: default
@@ -20,7 +20,7 @@ spec:
       command:
         - /opt/kagent-runtime/bin/kagent-runtime
       env:
-        - name: OPENAI_API_KEY
+        - name: KAGENT_CREDENTIAL_ECBCF5121582997C
           value: kagent-credential-injected
         - name: KAGENT_NAME
           value: assistant-python-runtime-writer
@@ -43,7 +43,7 @@ spec:
         - name: GIT_SSL_CAINFO
           value: /run/kagent/egress/trust-bundle.pem
         - name: KAGENT_CONFIG_JSON
-          value: '{"model":{"type":"openai","model":"gpt-6.1-terra","base_url":""},"description":"Writes a status update.","instruction":"You turn findings into a status update of three sentences.","stream":true,"name":"writer"}'
+          value: '{"model":{"type":"openai","model":"gpt-6.1-terra","base_url":"","key_variable":"KAGENT_CREDENTIAL_ECBCF5121582997C"},"description":"Writes a status update.","instruction":"You turn findings into a status update of three sentences.","stream":true,"name":"writer"}'
         - name: KAGENT_AGENT_CARD_JSON
           value: '{"name":"writer","description":"Writes a status update.","supportedInterfaces":[{"url":"http://127.0.0.1:80","protocolBinding":"GRPC","protocolVersion":"1.0"}],"version":"v1","capabilities":{"streaming":true},"defaultInputModes":["text","image/png","image/jpeg","image/gif","image/webp","application/pdf"],"defaultOutputModes":["text"],"skills":[]}'
       wakeupProbe:
