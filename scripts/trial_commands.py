@@ -13,9 +13,9 @@ def read_commands(page: str) -> str:
     """Return the section's `sh` blocks as one script. The blocks after `doctor` need a real API key."""
     section = page.partition("\n## Try it with Substrate\n")[2]
     script = ""
-    for block in re.findall(r"^```sh\n(.*?)^```$", section, re.MULTILINE | re.DOTALL):
-        script += block
-        if "doctor --exercise" in block:
+    for block in re.finditer(r"^```sh\n(.*?)^```$", section, re.MULTILINE | re.DOTALL):
+        script += block[1]
+        if "doctor --exercise" in block[1]:
             return script
     raise SystemExit('error: the guide has no `doctor --exercise` under "Try it with Substrate"')
 
