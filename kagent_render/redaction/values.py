@@ -40,9 +40,12 @@ _SECRET_FIELD: Final = re.compile(
 """Matches a field that may name a Secret, such as `adminSecret`. A `clientSecret` is the secret itself."""
 _SECRET_NAME: Final = re.compile(
     r"(?!.*(super|top|very|secret)-)(([a-z]{1,12}|s3|k8s|oauth2)-){1,4}"
-    r"(login|secrets?|credentials?|creds|auth|admin|token|keys?|certs?|tls|ca|config|env)"
+    r"(login|secrets|credentials?|creds|auth|admin|keys|certs?|tls|ca|config|env)"
 )
-"""Matches plain words that end in what a Secret holds, such as `grafana-credentials`, unlike a passphrase."""
+"""Matches plain words that end in what a Secret holds, such as `grafana-credentials`, unlike a passphrase.
+
+People also end the credentials that they make up in `-secret`, `-token` or `-key`, so those stay hidden.
+"""
 _PASSWORDS: Final = re.compile(
     # In a URL, up to the last `@` before the host. Only HTTP clients are sure to end the host at `?` or `#`.
     r"(?:https?://[^\s/:]{0,200}:(?!\d*[/?#])|(?<!http)(?<!https)://[^\s/:]{0,200}:(?!\d+/))"

@@ -79,6 +79,9 @@ def test_verdict_says_what_a_new_agent_gets() -> None:
         ("clientSecret: grafana-credentials", False),
         ("adminSecret: correct-horse-battery", False),
         ("adminSecret: my-super-secret", False),
+        ("nextauthSecret: purple-monkey-secret", False),
+        ("encryptionSecret: xkqjzpwmvbtr-qzkxwvbnmlpr-key", False),
+        ("oauthSecret: acme-prod-token", False),
     ],
 )
 def test_only_credentials_are_masked(line: str, is_shown: bool) -> None:
