@@ -15,6 +15,8 @@ from kagent_render.common.syntax import has_userinfo
 _MAX_TEXT_LENGTH: Final = 120
 _SSH_HOST: Final = r"([\w.][\w.+-]*@)?(\w[\w.-]*|\[[0-9a-f:]+\])"
 _SSH_ADDRESS: Final = rf"ssh://{_SSH_HOST}(:\d+)?/\S+|{_SSH_HOST}:(?!//|:)[^\s@]+"
+_WITHOUT_PASSWORD: Final = re.compile(r"\.{0,2}/(?!/)|[\w+.-]+://(localhost|[\w-]+\.[\w.-]+)(:\d+)?/")
+"""Matches the start of a local path, or of a URL that goes straight to a host name and its path."""
 
 
 def sanitize_text(text: str) -> str:
@@ -34,10 +36,11 @@ def redact_url(url: str) -> str:
     """Return a URL without its credentials, query and fragment, for quoting in a message.
 
     A password may have any character, because people forget to percent-encode it. So nothing before the last
-    `@` is shown. An SSH address and a local path have no password, and are kept whole.
+    `@` is shown. The exceptions are an SSH address, and an `@` that is clearly in a path: a reviewer must
+    see the real host of `https://evil.example/@github.com/acme/skills`.
     """
-    if url.startswith(("/", "./", "../")) or (is_ssh_address(url) and not re.search(":[^/].*@", url)):
-        return sanitize_text(url)
+    if _WITHOUT_PASSWORD.match(url) or (is_ssh_address(url) and not re.search(":[^/].*@", url)):
+        return sanitize_text(re.split("[?#]", url)[0])
     scheme = match[0] if (match := re.match(r"[\w+.-]+://", url)) else ""
     hidden, _, location = url.removeprefix(scheme).rpartition("@")
     # In `https://host?user=a@b&key=c`, what follows the `@` is the rest of a query.

@@ -157,6 +157,7 @@ def test_ordinary_path_is_harmless(path: str) -> None:
 @pytest.mark.parametrize("host", ["xapp-model-gateway:8443", "xoxb-7k2m9x4q1z8w.example:8443"])
 def test_host_is_never_masked(host: str) -> None:
     assert format_address(f"https://{host}/{_RANDOM}") == f"https://{host}/(not shown)"
+    assert _RANDOM not in format_address(f"{_RANDOM}@{host}:team/skills")
     assert hide_phrases(f"https://me:{_RANDOM}@{host}") == f"https://me:(not shown)@{host}"
     assert hide_phrases(host, ("allowedDomains",)) == host
     assert format_sentence(f"the key goes to {host}") == f"the key goes to {host}"
