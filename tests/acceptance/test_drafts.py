@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+import yaml
 
 from tests.acceptance.project import (
     CONFIG,
@@ -90,6 +91,28 @@ def test_one_warning_does_not_hide_another(project: Project) -> None:
     assert {("FieldIgnored", "spec.apiKeySecret"), NO_KEY} <= set(list_warnings(project))
     project.edit(MODEL, "spec", {"model": "m", "openAI": {"baseUrl": "https://llm.corp:8443"}})
     assert list_warnings(project) == [("EgressUnsupported", "spec.openAI.baseUrl")] * 2
+
+
+def test_each_harness_that_does_not_admit_an_agent_is_reported(project: Project) -> None:
+    harness = yaml.safe_load((project.root / f"agents/{HARNESS}.yaml").read_text())
+    project.add(PROPOSAL_API, "Harness", "second", spec=harness["spec"])
+    harnesses = {"include": [{"name": HARNESS}, {"name": "second"}]}
+    project.add(PROPOSAL_API, "AgentTemplate", "unlabelled", spec={**TEMPLATE, "harnesses": harnesses})
+    errors = project.run("render").errors
+    assert [(error["reason"], error["message"].split("`")[1]) for error in errors] == [
+        ("NotAdmitted", HARNESS),
+        ("NotAdmitted", "second"),
+    ]
+
+
+@pytest.mark.parametrize("engine", ["python", "claude"])
+def test_bedrock_in_china_has_its_own_domain(project: Project, engine: str) -> None:
+    project.use_engine(engine, "https://unused.example.com")
+    model = {"provider": "Bedrock", "model": "anthropic.claude-v2", "bedrock": {"region": "cn-north-1"}}
+    project.edit(MODEL, "spec", model)
+    project.render()
+    (sandbox,) = project.lock("assistant")["sandboxes"].values()
+    assert list(sandbox["reaches"]) == ["https://bedrock-runtime.cn-north-1.amazonaws.com.cn:443"]
 
 
 @pytest.mark.parametrize("name", ["OPENAI_BASE_URL", "OPENAI_ORGANIZATION", "OLLAMA_API_BASE"])
