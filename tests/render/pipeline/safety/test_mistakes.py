@@ -71,6 +71,45 @@ def test_damaged_platform_agent_is_an_error(tmp_path: Path, is_rendered: bool) -
     assert repo.findings() == [("InvalidSpec", "agent.yaml")]
 
 
+@pytest.mark.parametrize("kind", ["Assistant", "Agent"])
+def test_platform_agent_of_another_kind_is_kept(tmp_path: Path, kind: str) -> None:
+    repo, damaged = Repository(tmp_path), PLATFORM_AGENT.replace("PlatformAgent", kind)
+    repo.write({"kagent-render.yaml": OPERATOR_CONFIG, "a.yaml": plugin("kept"), "b.yaml": PLATFORM_AGENT})
+    repo.write({"unrelated.yaml": damaged.replace("platform-agent", "other")})
+    repo.render()
+    before = tree(tmp_path / "rendered")
+    repo.write({"b.yaml": damaged})
+    assert list_errors(tmp_path, "render", "--keep-going") == [("InvalidSpec", "b.yaml", 2)]
+    assert tree(tmp_path / "rendered") == before
+
+
+@pytest.mark.parametrize(
+    ("version", "spec"), [("v1alpha1", "{systemMessage: Hi.}"), ("v1alpha2", "{declarative: {tools: []}}")]
+)
+def test_damaged_agent_with_the_default_model_is_kept(tmp_path: Path, version: str, spec: str) -> None:
+    repo = Repository(tmp_path)
+    repo.write({"kagent-render.yaml": config(target="kagent/v0"), "other.yaml": agent(name="other")})
+    repo.write({"a.yaml": format_manifest(f"kagent.dev/{version}", "Agent", "brief", spec)})
+    repo.render()
+    edit(tmp_path / "a.yaml", "kagent.dev", "kagnet.dev")
+    assert list_errors(tmp_path, "render") == [("InvalidSpec", "a.yaml", 1)]
+
+
+@pytest.mark.oracle
+def test_damaged_plugin_that_a_patch_completes_is_kept(tmp_path: Path) -> None:
+    repo, base = Repository(tmp_path), yaml.safe_load(plugin("pager"))
+    patch = yaml.safe_dump([{"op": "add", "path": "/spec/agentRef", "value": base["spec"].pop("agentRef")}])
+    overlay = {
+        "resources": ["b.yaml", "a.yaml"],
+        "patches": [{"target": {"kind": "AgentPlugin"}, "patch": patch}],
+    }
+    repo.write({"kagent-render.yaml": OPERATOR_CONFIG, "app/kustomization.yaml": overlay})
+    repo.write({"app/a.yaml": plugin("kept"), "app/b.yaml": base})
+    repo.render()
+    edit(tmp_path / "app/b.yaml", "AgentPlugin", "Extension")
+    assert repo.findings() == [("InvalidSpec", "app/b.yaml")]
+
+
 def test_damaged_harness_is_named(team: Path) -> None:
     edit(team / "harness.yaml", "kagent.dev", "kagnet.dev")
     assert ("InvalidSpec", "harness.yaml") in Repository(team).findings()
