@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 import signal
 import subprocess
-import tomllib
+from configparser import ConfigParser
 from contextlib import ExitStack
 from pathlib import Path
 
@@ -18,10 +18,11 @@ from tests.apply import service_image
 from tests.apply.agents.harness import TIMEOUT, binding, commit_agents, template
 from tests.apply.backends.substrate.fake_v1 import V1Control
 from tests.apply.backends.substrate.workers import serve_router
-from tests.apply.cli.real_server import get_probe, wait_for
+from tests.apply.cli.real_server import get_probe
 from tests.apply.controller.cluster import Cluster
 from tests.apply.e2e.actors import substrate
 from tests.apply.revisions.harness import HARNESS, NAMESPACE
+from tests.polling import wait_until
 from tests.ports import free_port
 from tests.postgresql import PostgreSQL
 from tests.support import REPOSITORY
@@ -54,11 +55,9 @@ def test_every_module_of_the_service_can_be_imported(tmp_path: Path) -> None:
 
 def _forbidden_modules() -> set[str]:
     """Return what the service's import contract forbids. The contract misses lazy imports by name."""
-    contracts = tomllib.loads((REPOSITORY / "pyproject.toml").read_text())["tool"]["importlinter"][
-        "contracts"
-    ]
-    contract = next(item for item in contracts if item["name"].startswith("The service reads formats"))
-    return {*contract["forbidden_modules"], "kagent_local"}
+    contracts = ConfigParser()
+    contracts.read(REPOSITORY / ".importlinter")
+    return {*contracts["importlinter:contract:service-reads"]["forbidden_modules"].split(), "kagent_local"}
 
 
 def _script(request: ModelRequest) -> Reply:
@@ -95,7 +94,9 @@ def test_whole_life_of_a_tree_with_a_skill(
         ]
         server = stack.enter_context(service_image.serving(tmp_path / "image", *flags))
         client = stack.enter_context(Client(server.address, timeout=TIMEOUT))
-        wait_for(lambda: sum(bool(pair.serving) for pair in client.list_revisions().pairs) == 2)
+        wait_until(
+            lambda: sum(bool(pair.serving) for pair in client.list_revisions().pairs), lambda seen: seen == 2
+        )
 
         def count_turns(instance_id: str) -> list[str]:
             """Send a message, and return how many turns the lead and its sub-agent remember."""
