@@ -16,6 +16,7 @@ if TYPE_CHECKING:
     from kagent_apply.settings.model import Settings
     from kagent_runtime.protocol.approvals import Decision, ToolCall
 
+__version__ = "0.1.0"
 __all__ = [
     "ApplyError",
     "Chat",

@@ -15,7 +15,7 @@ from typing import Any, Final
 from weakref import WeakValueDictionary
 
 from kagent_apply.common.causes import report_cause
-from kagent_render import InvalidRevisionError
+from kagent_render.common.errors import InvalidRevisionError
 
 Object = dict[str, Any]
 """A Kubernetes object with the metadata that we use, and with a `Spec` as its `spec`."""
