@@ -91,6 +91,7 @@ async def test_page_of_tasks_is_bounded_in_values(h: Harness) -> None:
 @with_harness
 async def test_calls_to_a_dedicated_agent_are_bounded(h: Harness) -> None:
     await h.begin("wait")
+    h.engine.gate = asyncio.Event()  # Only the sub-agent will finish. A parent that has ended gets no result.
     headers = {"authorization": f"Bearer {h.engine.turns['wait'].token}", "accept": "application/json"}
     params = {"name": "invoke", "arguments": {"task": "wait here"}, "_meta": {"kagent.dev/call-id": "1"}}
     call = {"jsonrpc": "2.0", "id": 1, "method": "tools/call", "params": params}
