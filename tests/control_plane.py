@@ -9,7 +9,6 @@ import secrets
 import signal
 import subprocess
 import tempfile
-import time
 from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
@@ -18,10 +17,9 @@ from typing import Self
 import trustme
 import urllib3
 
+from tests.polling import wait_until
 from tests.ports import free_port
 from tests.support import find_program
-
-_START_SECONDS = 180
 
 
 @dataclass(frozen=True)
@@ -92,13 +90,15 @@ class ControlPlane:
             "--disable-admission-plugins=NamespaceLifecycle",
             *self._flags,
         )
-        deadline = time.monotonic() + _START_SECONDS
-        while self._process.poll() is None and time.monotonic() < deadline:
-            with contextlib.suppress(urllib3.exceptions.HTTPError):
-                if self.pool.request("GET", "/readyz", retries=False, timeout=10).status == 200:
-                    return
-            time.sleep(0.1)
-        raise RuntimeError((self.directory / "log").read_text()[-4000:])
+        wait_until(self._read_readiness, lambda answer: answer == "ok", interval=0.1)
+
+    def _read_readiness(self) -> str:
+        """Return `ok`, the server's list of unfinished checks, or the reason why it did not answer."""
+        assert self._process.poll() is None, (self.directory / "log").read_text()[-4000:]
+        try:
+            return self.pool.request("GET", "/readyz", retries=False, timeout=10).data.decode()
+        except urllib3.exceptions.HTTPError as error:
+            return str(error)
 
     def kill(self) -> None:
         """Kill the API server. etcd keeps running."""

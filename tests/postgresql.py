@@ -9,7 +9,6 @@ import shutil
 import signal
 import subprocess
 import tempfile
-import time
 from collections.abc import Iterator
 from dataclasses import dataclass, field, replace
 from pathlib import Path
@@ -17,6 +16,7 @@ from typing import Any
 
 import psycopg
 
+from tests.polling import wait_until
 from tests.ports import free_port
 from tests.support import find_program, memory_directory, skip_or_fail
 
@@ -53,12 +53,15 @@ class PostgreSQL:
 
     def start(self) -> None:
         """Start the server and wait for it, retrying while a killed server's processes exit."""
-        deadline = time.monotonic() + _DEADLINE
-        while not self._is_reachable():
-            assert time.monotonic() < deadline, (self.directory / "log").read_text()[-2000:]
+
+        def read_log_unless_ready() -> str | None:
+            if self._is_reachable():
+                return None
             if self.process is None or self.process.poll() is not None:
                 self.process = self._spawn()
-            time.sleep(0.02)
+            return (self.directory / "log").read_text()[-2000:]
+
+        wait_until(read_log_unless_ready, lambda log: log is None)
 
     def set(self, name: str, value: str) -> None:
         """Change a setting, also for the open sessions."""
@@ -75,8 +78,10 @@ class PostgreSQL:
         )
         self.start()
         primary.set("synchronous_standby_names", "*")
-        while primary.execute("SELECT sync_state FROM pg_stat_replication") != [("sync",)]:
-            time.sleep(0.02)
+        wait_until(
+            lambda: primary.execute("SELECT sync_state FROM pg_stat_replication"),
+            lambda rows: rows == [("sync",)],
+        )
 
     def promote(self) -> None:
         """Make this standby a primary, which has no standby yet."""
@@ -182,9 +187,8 @@ def pooled(server: PostgreSQL, mode: str) -> Iterator[str]:
     )
     with subprocess.Popen([*_not_as_root(), program, "--quiet", config]) as process:
         try:
-            while not replace(server, port=port)._is_reachable():
-                assert process.poll() is None
-                time.sleep(0.02)
+            wait_until(lambda: replace(server, port=port)._is_reachable() or process.poll() is not None)
+            assert process.poll() is None
             yield server.fresh_database().replace(f":{server.port}/", f":{port}/")
         finally:
             process.kill()

@@ -43,14 +43,16 @@ class ServerProcess:
 
     def until(self, pattern: str, times: int = 1) -> str:
         """Wait until the log matches `pattern` the given number of times, and return that match."""
-        found: list[str] = []
 
-        def matched() -> bool:
-            found[:] = [match.group(1) for match in re.finditer(f"({pattern})", self.log_text)]
-            assert len(found) >= times or self.process.poll() is None, self.log_text
-            return len(found) >= times
+        def find_matches(log: str) -> list[str]:
+            return [match.group() for match in re.finditer(pattern, log)]
 
-        wait_until(matched)
+        wait_until(
+            lambda: self.log_text,
+            lambda log: len(find_matches(log)) >= times or self.process.poll() is not None,
+        )
+        found = find_matches(self.log_text)
+        assert len(found) >= times, self.log_text
         return found[times - 1]
 
     @property

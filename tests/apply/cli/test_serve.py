@@ -11,7 +11,6 @@ import signal
 import subprocess
 import sys
 import threading
-import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field
@@ -24,6 +23,7 @@ from syrupy.assertion import SnapshotAssertion
 from kagent_apply.cli.serve import print_banner, summarize_settings
 from kagent_apply.server.settings import load_settings
 from tests.apply.cli.calling import call
+from tests.polling import wait_until
 from tests.running import Run
 from tests.support import REPOSITORY
 
@@ -65,9 +65,12 @@ class Served:
 
     def wait_for(self, text: str) -> None:
         """Wait until the event file contains `text`."""
-        while not (self.refreshed.exists() and text in self.refreshed.read_text()):
+
+        def read_events() -> str:
             assert self.process.poll() is None
-            time.sleep(0.01)
+            return self.refreshed.read_text() if self.refreshed.exists() else ""
+
+        wait_until(read_events, lambda events: text in events)
 
     @property
     def address(self) -> str:

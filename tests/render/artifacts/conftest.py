@@ -6,7 +6,6 @@ import os
 import shutil
 import subprocess
 import sys
-import time
 from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import dataclass
@@ -18,6 +17,7 @@ from unittest.mock import patch
 import pytest
 from botocore.loaders import create_loader
 
+from tests.polling import wait_until
 from tests.ports import free_port
 from tests.support import skip_or_fail
 
@@ -115,20 +115,22 @@ def _wait_until_ready(endpoint: str, process: subprocess.Popen[bytes], log: Path
         config=Config(s3={"addressing_style": "path"}, connect_timeout=2, read_timeout=10),
     )
     server = S3Server(endpoint, "agent-content", client)
-    deadline = time.monotonic() + 60
-    while True:
+
+    def prepare_bucket() -> Exception | None:
+        if process.poll() is not None:
+            skip_or_fail(f"the S3 server did not start: {log.read_text()[-2000:]}")
         try:
             # An earlier attempt may have created the bucket and failed at a later step.
             with suppress(client.exceptions.BucketAlreadyExists, client.exceptions.BucketAlreadyOwnedByYou):
                 client.create_bucket(Bucket=server.bucket)
             client.put_bucket_versioning(Bucket=server.bucket, VersioningConfiguration={"Status": "Enabled"})
             server.put("ready", b"")
-        except (BotoCoreError, ClientError):
-            if process.poll() is not None or time.monotonic() > deadline:
-                skip_or_fail(f"the S3 server did not start: {log.read_text()[-2000:]}")
-            time.sleep(0.2)
-        else:
-            return server
+        except (BotoCoreError, ClientError) as error:
+            return error
+        return None
+
+    wait_until(prepare_bucket, lambda error: error is None, interval=0.2)
+    return server
 
 
 @pytest.fixture(scope="package", autouse=True)

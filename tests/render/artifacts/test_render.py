@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import signal
 import subprocess
-import time
 from collections import Counter
 from pathlib import Path
 
 import pytest
 from syrupy.assertion import SnapshotAssertion
 
+from tests.polling import wait_until
 from tests.render.artifacts.archive.archives import ordinary_zip
 from tests.render.artifacts.projects import CONFIG, SHARED, SKILL, ZEROS
 from tests.running import run, tree
@@ -90,9 +90,7 @@ def test_interrupt_during_download_changes_nothing(
         process = subprocess.Popen(
             [find_program("kagent-render"), "render", str(root)], stderr=subprocess.PIPE, text=True
         )
-        while not server.requests:
-            assert process.poll() is None
-            time.sleep(0.01)
+        wait_until(lambda: server.requests or process.poll() is not None)
         process.send_signal(signal.SIGINT)
         _, stderr = process.communicate(timeout=30)
     assert process.returncode == 130

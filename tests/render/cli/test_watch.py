@@ -17,6 +17,7 @@ from pathlib import Path
 import pytest
 
 from tests.git_repositories import git
+from tests.polling import wait_until
 from tests.render.pipeline.in_tree_skills import SKILL, create_project
 from tests.render.team import actor_templates, add_warning, edit, write_team
 from tests.running import run, tree
@@ -51,14 +52,15 @@ class WatchProcess:
 
     def wait_for(self, text: str) -> list[str]:
         """Wait for the next line that contains `text`, and return all new lines up to it."""
-        deadline = time.monotonic() + _TIMEOUT_SECONDS
         start = self._read
-        while time.monotonic() < deadline and (self.process.poll() is None or self._reader.is_alive()):
-            for index in range(self._read, len(self.lines)):
-                if text in self.lines[index]:
-                    self._read = index + 1
-                    return self.lines[start : index + 1]
-            time.sleep(0.02)
+        wait_until(
+            lambda: self.lines[start:],
+            lambda lines: any(text in line for line in lines) or not self._reader.is_alive(),
+        )
+        for index in range(start, len(self.lines)):
+            if text in self.lines[index]:
+                self._read = index + 1
+                return self.lines[start : index + 1]
         raise AssertionError(f"no line with {text!r} after {self.lines[start:]}")
 
     @property

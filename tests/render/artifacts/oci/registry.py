@@ -6,7 +6,6 @@ import os
 import shutil
 import socket
 import subprocess
-import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
@@ -15,6 +14,7 @@ from pathlib import Path
 import requests
 
 from kagent_render.manifests.hub import OciSource
+from tests.polling import wait_until
 from tests.ports import free_port
 from tests.render.artifacts.oci.documents import Json, Library
 from tests.support import skip_or_fail
@@ -88,16 +88,17 @@ def serving_registry(directory: Path, storage: Path, settings: str = "") -> Iter
 
 def _await(host: str, process: subprocess.Popen[bytes], log: Path) -> None:
     name, _, port = host.partition(":")
-    deadline = time.monotonic() + 30
-    while True:
+
+    def connect() -> OSError | None:
+        if process.poll() is not None:
+            skip_or_fail(f"docker-registry did not start: {log.read_text()[-2000:]}")
         try:
             socket.create_connection((name, int(port)), 1).close()
-        except OSError:
-            if process.poll() is not None or time.monotonic() > deadline:
-                skip_or_fail(f"docker-registry did not start: {log.read_text()[-2000:]}")
-            time.sleep(0.02)
-        else:
-            return
+        except OSError as error:
+            return error
+        return None
+
+    wait_until(connect, lambda error: error is None)
 
 
 class Buildah:
