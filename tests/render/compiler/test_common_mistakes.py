@@ -95,13 +95,18 @@ def test_filename_option_accepts_only_stdin(team: Path) -> None:
     assert run("check", "-f", "lead.yaml", cwd=team).status == 2
 
 
-def test_helm_template_error_suggests_exclusion(team: Path) -> None:
-    (team / "charts/app/templates").mkdir(parents=True)
-    template = "apiVersion: kagent.dev/v1alpha2\nkind: AgentTemplate\nmetadata:\n  name: {{ .Values.name }}\n"
-    (team / "charts/app/templates/agent.yaml").write_text(template)
+@pytest.mark.parametrize(
+    "field", ["name: {{ .Values.name }}", "name: a: b\n  prompt: I am {{ .AgentName }}."]
+)
+def test_invalid_template_is_repaired_or_excluded_alone(team: Path, field: str) -> None:
+    (team / "shop/templates").mkdir(parents=True)
+    template = f"apiVersion: kagent.dev/v1alpha2\nkind: AgentTemplate\nmetadata:\n  {field}\n"
+    (team / "shop/templates/agent.yaml").write_text(template)
     [error] = run("check", "-o", "json", cwd=team).errors
-    assert '- "!charts/app/**"' in error["hint"]
-    edit(team / "kagent-render.yaml", "spec:\n", 'spec:\n  sources: ["!charts/app/**"]\n')
+    repair, _, exclusion = error["hint"].partition("; to skip the file")
+    assert repair
+    assert '- "!shop/templates/agent.yaml"' in exclusion
+    edit(team / "kagent-render.yaml", "spec:\n", 'spec:\n  sources: ["!shop/templates/agent.yaml"]\n')
     assert run("check", cwd=team).status == 0
 
 
