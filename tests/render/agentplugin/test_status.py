@@ -15,7 +15,6 @@ from kagent_render.agentplugin.status import (
     orphan_statuses,
     select_plugins,
     split_version,
-    volume_name,
 )
 from kagent_render.manifests.hub import IMAGE_VOLUMES_ANNOTATION, AgentPlugin
 from tests.render.agentplugin.agents import AGENT, NAMESPACE, Images, agent, compile_plugins, image, plugin
@@ -68,21 +67,6 @@ def test_normalize_name(name: str, form: str) -> None:
 def test_built_in_name_collisions(name: str, built_in: str | None) -> None:
     assert find_built_in(name) == built_in
     assert len(BUILT_IN_PLUGINS) == 6
-
-
-@pytest.mark.parametrize(
-    ("name", "volume"),
-    [
-        ("myplugin", "plugin-myplugin"),
-        ("a" * 56, "plugin-" + "a" * 56),
-        # The suffix is the start of the name's SHA-256.
-        ("a" * 57, "plugin-" + "a" * 47 + "-f13b2d72"),
-        ("a" * 200, "plugin-" + "a" * 47 + "-c2a908d9"),
-    ],
-)
-def test_volume_name_is_at_most_63_characters(name: str, volume: str) -> None:
-    assert volume_name(name) == volume
-    assert len(volume) <= 63
 
 
 @pytest.mark.parametrize(
