@@ -2,7 +2,7 @@
 
 One repository has many addresses, such as `https://github.com/acme/fleet` and
 `ssh://git@ssh.github.com:443/acme/fleet.git`. The caller says which addresses are known to be ours, and
-`match_repository` compares another one with them.
+`match_repository` compares another one with them. `to_http_url` gives the address to write in a manifest.
 """
 
 from __future__ import annotations
@@ -13,6 +13,7 @@ from enum import Enum, auto
 from pathlib import Path
 from typing import Final, NamedTuple
 
+from kagent_render.common.diagnostics.redaction import is_ssh_address
 from kagent_render.sources.git.command import GitRunner
 
 _ADDRESS: Final = re.compile(
@@ -25,6 +26,8 @@ _ADDRESS: Final = re.compile(
     """,
     re.VERBOSE | re.DOTALL,
 )
+_SSH_SUBDOMAIN: Final = re.compile(r"^(alt)?ssh\.")
+"""GitHub, GitLab, Bitbucket and Azure DevOps offer SSH on such a subdomain."""
 
 
 class Match(Enum):
@@ -72,6 +75,15 @@ def match_repository(url: str, own_urls: Iterable[str]) -> Match:
     return Match.SAME_NAME if any(own.path[-2:] == address.path[-2:] for own in known) else Match.OTHER
 
 
+def to_http_url(address: str) -> str:
+    """Return the HTTP URL for a remote's address, without credentials, or "" for one such as a local path."""
+    if is_ssh_address(address) and (parts := _ADDRESS.fullmatch(address)):
+        # Azure DevOps serves `v3/ORGANIZATION/PROJECT/NAME` as `ORGANIZATION/PROJECT/_git/NAME`.
+        path = re.sub(r"^v3/([^/]+/[^/]+)/", r"\1/_git/", parts["path"].lstrip("/"))
+        return f"https://{_SSH_SUBDOMAIN.sub('', parts['host'])}/{path}"
+    return re.sub(r"://.*@", "://", address) if re.match("https?://", address) else ""
+
+
 def _parse_address(url: str) -> _Address:
     """Split an address, and drop what hosting services add for only one of the two protocols."""
     parts = _ADDRESS.fullmatch(url.lower())
@@ -79,7 +91,6 @@ def _parse_address(url: str) -> _Address:
     path = parts["path"].strip("/").removesuffix(".git")
     # Azure DevOps has `v3/` for SSH and `_git/` for HTTPS, and Bitbucket Data Center has `scm/` for HTTPS.
     segments = re.sub(r"^(v3|scm)/(?=.*/)|(?<=/)_git/", "", path).split("/")
-    # GitHub, GitLab, Bitbucket and Azure DevOps offer SSH on such a subdomain.
-    host = re.sub(r"^(alt)?ssh\.", "", parts["host"])
+    host = _SSH_SUBDOMAIN.sub("", parts["host"])
     port = "" if parts["port"] in (None, "80", "443") else parts["port"]
     return _Address(host, segments, port if parts["scheme"] in ("http", "https") else None)
