@@ -5,6 +5,7 @@
 
 from __future__ import annotations
 
+import shlex
 import sys
 
 import click
@@ -29,7 +30,7 @@ from kagent_render.cli.report import (
     print_summary,
     subjects_to_json,
 )
-from kagent_render.common.console import Command, ExitCode
+from kagent_render.common.console import Command, ExitCode, print_hint
 from kagent_render.common.diagnostics.wording import plural
 from kagent_render.gitops.branch import CommitRequest, CommitResult, commit_output
 from kagent_render.pipeline.reporting.results import exit_code_for
@@ -103,6 +104,12 @@ def command(
     with show_progress(options) as progress:
         result = commit_output(request, options, progress)
     _print_result(result, options)
+    # CI often clones only one branch. We then cannot know whether the output branch exists.
+    if request.dry_run and remote is None and result.old is None and options.format == "text":
+        fetch = shlex.join(["git", "fetch", "origin", f"{result.branch}:{result.branch}"])
+        print_hint(
+            f"this clone has no `{result.branch}`; if `origin` has it, run `{fetch}`", color=options.color
+        )
     code = exit_code_for(diagnostic for report in result.update.reports for diagnostic in report.diagnostics)
     if code is ExitCode.CLEAN and options.locked and result.update.changes:
         code = ExitCode.FINDINGS

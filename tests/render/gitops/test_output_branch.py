@@ -227,6 +227,16 @@ def test_fresh_clone_continues_the_branch_of_origin(project: Path, tmp_path: Pat
     assert git(clone, "rev-parse", f"{BRANCH}^") == git(project, "rev-parse", BRANCH)
 
 
+def test_clone_of_one_branch_is_told_what_to_fetch(project: Path, tmp_path: Path) -> None:
+    clone = tmp_path / "clone"
+    git(tmp_path, "clone", "--quiet", "--depth=1", project.as_uri(), str(clone))
+    result = run("commit", "--locked", cwd=clone)
+    assert (result.status, f"`git fetch origin {BRANCH}:{BRANCH}`" in result.err) == (1, True)
+    git(clone, "fetch", "--quiet", "origin", f"{BRANCH}:{BRANCH}")
+    result = run("commit", "--locked", cwd=clone)
+    assert (result.status, "git fetch" in result.err) == (0, False)
+
+
 def test_gitkeep_is_not_output_beside_the_sources(project: Path) -> None:
     commit_files(project, {"rendered/.gitkeep": b""})
     assert run("check", "--offline", cwd=project).status == 0
