@@ -11,6 +11,17 @@ from tests.running import run
 pytestmark = pytest.mark.oracle
 
 OURS, THEIRS = "https://git.example.com/acme/agents", "https://git.example.com/other/app"
+FLUX_SYSTEM = """\
+apiVersion: kustomize.toolkit.fluxcd.io/v1
+kind: Kustomization
+metadata: {name: flux-system, namespace: flux-system}
+spec: {path: ./, sourceRef: {kind: GitRepository, name: flux-system}}
+---
+apiVersion: source.toolkit.fluxcd.io/v1
+kind: GitRepository
+metadata: {name: flux-system, namespace: flux-system}
+spec: {url: "%s"}
+"""
 
 
 @pytest.mark.parametrize("url", [OURS, THEIRS])
@@ -31,3 +42,11 @@ def test_init_refuses_only_what_is_known_to_break(bare: Repository, url: str, st
     bare.write({"app.yaml": application(".", repoURL=url, directory={"recurse": True})})
     result = run("init", cwd=bare.path)
     assert (result.status, "`app.yaml`" in result.err) == (status, True)
+
+
+@pytest.mark.parametrize(("url", "status"), [(OURS, 2), (THEIRS, 0)])
+def test_init_only_warns_about_another_repositorys_flux(bare: Repository, url: str, status: int) -> None:
+    git(bare.path, "remote", "add", "origin", OURS)
+    bare.write({"fixtures/sync.yaml": FLUX_SYSTEM % url})
+    result = run("init", cwd=bare.path)
+    assert (result.status, "`fixtures/sync.yaml`" in result.err) == (status, True)
