@@ -144,14 +144,18 @@ def test_names_a_mistake_instead_of_excluding_the_agent(repo: Repository, mistak
     assert f"--> {path}:" in message
 
 
-def test_names_a_template_and_how_to_exclude_it(repo: Repository) -> None:
-    repo.write({"new/agent.yaml": TEMPLATE})
-    result = run("init", "new", cwd=repo.path)
-    assert (result.status, '"!agent.yaml"' in result.err, "target: kagent/v0" in result.err) == (
-        0,
-        True,
-        True,
-    )
+@pytest.mark.parametrize("text", [TEMPLATE, AGENT.replace("clerk", "{{ name }}")], ids=["statement", "value"])
+def test_excludes_a_template_and_says_so(repo: Repository, text: str) -> None:
+    repo.write({"base/agents.yaml": OLD_AGENTS, "scaffold/[new].yaml": text})
+    message = run("init", cwd=repo.path).err
+    assert "`scaffold/[new].yaml`" in message
+    assert "YAMLInvalid" not in message
+    assert "name: clerk" in repo.render()
+
+
+def test_does_not_exclude_a_template_that_is_built(repo: Repository) -> None:
+    repo.write({"new/agent.yaml": TEMPLATE, "new/kustomization.yaml": {"resources": ["agent.yaml"]}})
+    assert "sources" not in init(repo)
 
 
 def test_every_environment_renders_beside_a_broken_build(repo: Repository) -> None:
