@@ -41,12 +41,26 @@ _TOKEN: Final = re.compile(
 _CANDIDATES: Final = (
     # The password in `postgres://app:VALUE@db`.
     re.compile(r"(?a)(://[\w.%+-]{0,200}:)([\w.~+/=:%!#$^*?-]{10,200})(?=@)"),
+    # A token in place of the user, as in `https://VALUE@git.example.com`.
+    re.compile(r"(?a)(://)([\w.~+=%-]{10,200})(?=@)"),
+    # The password in `curl -u app:VALUE` or `mysql -pVALUE`.
+    re.compile(
+        r"""
+        ( (?<!\S) (?:-u|--user) [ =] ["']? [\w.@-]{1,80} :
+        | \b (?:mysql|sshpass) .{0,200}? \ -p \ ? ["']? )
+        ( [\w.~+/%!@\#$^*?-]{10,} =* )
+        """,
+        re.VERBOSE | re.ASCII,
+    ),
     # The last segment of `https://chat.example.com/api/webhooks/1/VALUE`.
     re.compile(r"(?a)(/webhooks?/(?:[\w-]{1,80}/){0,4})([\w-]{16,})"),
+    # The same in `SLACK_WEBHOOK = "https://chat.example.com/hooks/VALUE"`, where only the name says so.
+    re.compile(r"(?ai)(webhook\w{0,20}\W{1,12}https?://(?:[\w.:@-]{1,100}/){1,8})([\w-]{16,})"),
     # `API_KEY = "VALUE"`, `"token": "VALUE"`, `secret: str = "VALUE"`, `Bearer VALUE` or `the key is VALUE`.
     re.compile(
         r"""
-        ( (?:key|token|secret|pass|pwd|credential|auth|bearer|basic) \w{0,20}
+        ( (?: key|token|secret|pass|pwd|cred|auth|hmac|cookie | (?<![a-z])pat(?![a-z])
+            | bearer|basic|splunk|ssws ) \w{0,27}
           (?: :\ str | \ is )? [] \t"'`:=,]{1,12} )
         ( (?!\w+://) [\w.~+/%!@\#$^*?-]{10,} =* )
         """,
@@ -59,6 +73,8 @@ _IRREGULARITY: Final = re.compile(r"(?=[0-9][A-Za-z]|[A-Za-z][0-9]|[a-z][A-Z]{2}
 """Matches a change between letters and digits, or a change of case that does not start a word."""
 _MIN_IRREGULARITIES: Final = 4
 """Twenty random letters and digits have about eight, while `getPodLogsByNameV2` has two."""
+_LOWERCASE_KEY: Final = re.compile(r"[a-z]{16,}")
+"""Matches a key without any irregularity, such as a mail provider's app password. Names have separators."""
 
 
 def mask_credentials(text: str) -> str:
@@ -69,6 +85,6 @@ def mask_credentials(text: str) -> str:
     for pattern in _CANDIDATES:
         for _, value in dict.fromkeys(pattern.findall(text)):
             # The same value may appear again, where nothing announces it.
-            if len(_IRREGULARITY.findall(value)) >= _MIN_IRREGULARITIES:
+            if len(_IRREGULARITY.findall(value)) >= _MIN_IRREGULARITIES or _LOWERCASE_KEY.fullmatch(value):
                 text = text.replace(value, _MASK)
     return text
