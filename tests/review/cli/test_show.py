@@ -88,6 +88,11 @@ def test_long_prompt_is_shortened_and_escaped(tmp_path: Path) -> None:
     assert "\x1b" not in full
 
 
+def test_prompt_is_shown_as_it_was_written(team: Path) -> None:
+    edit(team / "lead.yaml", "You lead.", "第1条\u3000返金は禁止です。")
+    assert "第1条\u3000返金は禁止です。" in show(team, "lead").out
+
+
 @pytest.mark.parametrize(
     ("old", "new", "statuses", "reason"),
     [

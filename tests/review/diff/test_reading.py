@@ -9,6 +9,7 @@ from kagent_render.common.diagnostics.text import Style
 from kagent_render.redaction.display import hide_edit
 from kagent_render.review.report.markdown import format_markdown
 from kagent_render.review.report.page import format_html
+from kagent_render.review.report.serialization import review_to_json
 from kagent_render.review.report.text import format_text
 from kagent_render.review.report.verdict import format_verdict
 from tests.review.diff.builders import edited, review
@@ -54,6 +55,13 @@ def test_agents_that_do_not_fit_are_counted() -> None:
     comment = format_markdown(review(block), 3_000)
     assert len(comment) <= 3_000
     assert "more, which `kagent-render diff -v` lists" in comment
+
+
+def test_sentence_for_the_action_reveals_a_lookalike_tool() -> None:
+    binding = {"server": {"kind": "RemoteMCPServer", "name": "till"}, "tools": ["l\u0456st", "削除"]}
+    scenario = Scenario("default", {"AgentTemplate/clerk tools": [{"mcp": binding}]})
+    (risk,) = review_to_json(compare(scenario.base, scenario.head))["risks"]
+    assert r"l\u0456st, 削除" in risk["message"]
 
 
 def test_verdict_says_what_a_new_agent_gets() -> None:
