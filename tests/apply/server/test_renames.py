@@ -23,6 +23,14 @@ EDITS: dict[str, tuple[Objects, str]] = {
     "edited": ({f"{CLERK} systemPrompt": "Help."}, "1 agent changes"),
     "renamed": ({CLERK: None, "AgentTemplate/cashier": BASE[CLERK]}, "1 agent replaced"),
     "moved": ({f"{CLERK} harnesses include": [{"name": "other"}]}, "1 agent replaced"),
+    "harness renamed": (
+        {
+            "Harness/runtime": None,
+            f"{CLERK} harnesses include": [{"name": "other"}],
+            "AgentTemplate/reader harnesses include": [{"name": "other"}],
+        },
+        "2 agents replaced",
+    ),
     "removed": ({CLERK: None}, "1 agent removed"),
     "copied": ({f"{CLERK} harnesses include": [{"name": "runtime"}, {"name": "other"}]}, "1 new agent"),
 }
