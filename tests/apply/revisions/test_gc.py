@@ -149,13 +149,31 @@ def test_unreadable_file_keeps_the_templates_of_its_agents(
     assert replica.collect(24) == name_templates(1, *held) | name_templates(2)
 
 
+def copy_database(state: Path) -> Path:
+    """Back up the database in `state`, and return a state directory that has the backup."""
+    backup = state / "restored/store"
+    backup.parent.mkdir()
+    back_up(f"sqlite:///{state}/store", backup)
+    backup.chmod(0o600)
+    return backup.parent
+
+
+def test_template_stays_for_an_instance_that_a_restored_database_does_not_know(
+    replica: Replica, tmp_path: Path
+) -> None:
+    backup = copy_database(tmp_path)
+    (member,) = replica.index.serving(agent("reviewer")).members
+    replica.driver.create(ActorName(NAMESPACE, "ai-1"), member, 10)
+    replica.deploy(3)
+    restored = Replica(replica.upstream, replica.control, backup)
+    assert restored.collect(0, 0, 24) == name_templates(2, "reviewer") | name_templates(3)
+
+
 def test_restored_database_begins_every_grace_period_again(replica: Replica, tmp_path: Path) -> None:
     age_templates(replica.store, 86_400)
-    (tmp_path / "restored").mkdir()
-    back_up(f"sqlite:///{tmp_path}/store", tmp_path / "restored/store")
-    (tmp_path / "restored/store").chmod(0o600)
+    backup = copy_database(tmp_path)
     replica.deploy(3)
-    restored = Replica(replica.upstream, replica.control, tmp_path / "restored")
+    restored = Replica(replica.upstream, replica.control, backup)
     assert restored.collect(0, 23) == name_templates(1) | name_templates(2) | name_templates(3)
     assert restored.collect(1) == name_templates(3)
 
