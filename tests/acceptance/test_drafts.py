@@ -178,6 +178,18 @@ def test_slip_in_a_new_manifest(
     assert project.refuse()["field"] == field
 
 
+@pytest.mark.oracle
+def test_excluding_a_file_does_not_hide_its_slip_in_a_build(project: Project) -> None:
+    files = sorted(path.name for path in project.root.glob("agents/*.yaml"))
+    kustomization = project.root / "agents/kustomization.yaml"
+    kustomization.write_text(json.dumps({"resources": [*files, "new.yaml"]}))
+    project.add("kagent.io/v1alpha2", "AgentTemplate", "new", spec=TEMPLATE)
+    project.edit(CONFIG, "spec.sources", ["!agents/new.yaml"])
+    assert "kustomizations" in project.refuse()["hint"]
+    kustomization.write_text(json.dumps({"resources": files}))
+    project.render()
+
+
 def test_namesakes_of_our_kinds_are_ignored(project: Project) -> None:
     project.add("agent.k8s.elastic.co/v1alpha1", "Agent", "a", spec={"version": "9", "deployment": {}})
     project.add("kagenti.dev/v1alpha1", "Agent", "b", spec={"type": "a", "template": {}, "description": ""})
