@@ -69,10 +69,12 @@ _CANDIDATES: Final = (
 )
 """Each captures what announces a credential, and then its value."""
 
-_IRREGULARITY: Final = re.compile(r"(?=[0-9][A-Za-z]|[A-Za-z][0-9]|[a-z][A-Z]{2}|[A-Z][a-z][A-Z])")
-"""Matches a change between letters and digits, or a change of case that does not start a word."""
+_IRREGULARITY: Final = re.compile(
+    r"(?=[0-9][A-Za-z]|[A-Za-z][0-9]|[a-z][A-Z]{2}|[A-Z]{2}[a-z]|[A-Z][a-z][A-Z])"
+)
+"""Matches a change between letters and digits, either end of a run of capitals, or a word of two letters."""
 _MIN_IRREGULARITIES: Final = 4
-"""Twenty random letters and digits have about eight, while `getPodLogsByNameV2` has two."""
+"""Twenty random letters and digits have about nine, while `getPodLogsByNameV2` has two."""
 _LOWERCASE_KEY: Final = re.compile(r"[a-z]{16,}")
 """Matches a key without any irregularity, such as a mail provider's app password. Names have separators."""
 
