@@ -137,6 +137,8 @@ def test_main_is_merged_into_a_conflicting_branch(github: GitHub, bad_merge: str
     result = dispatch(github, branch="behind")
     assert "Merge conflict in rendered/" in result.stdout
     assert result.returncode == 0, result.stdout
+    # The branch's author could approve a pull request that was opened in the name of the token's owner.
+    assert github.resources["pulls"] == []
     manifest = merge_and_read_manifest(github, "behind")
     assert "Think." in manifest
     assert "model: large" in manifest
