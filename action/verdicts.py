@@ -167,8 +167,8 @@ def judge_branch(review: Review, event: Json, inputs: Inputs) -> Verdict:
         lines.append("**Not approved as merged.** Update the pull request's branch, and approve it again.")
     elif unapproved:
         lines.append(
-            "**This change is on the branch without approval.** If it is a mistake, revert it. "
-            "Otherwise do nothing: the next push is compared with this one."
+            "**This change is on the branch without approval.** If it is a mistake, revert it and run "
+            "`kagent-render render`. Otherwise do nothing: the next push is compared with this one."
         )
     return Verdict(unapproved, " ".join(lines))
 
