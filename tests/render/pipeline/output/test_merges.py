@@ -13,7 +13,7 @@ import pytest
 from tests.git_repositories import ENVIRONMENT, git, stage_files
 from tests.render.team import DEDICATED, HARNESS, INPUTS, MEMBER, ONES, ZEROS, edit, write_team
 from tests.running import run, tree
-from tests.support import find_program
+from tests.support import REPOSITORY, find_program
 
 pytestmark = pytest.mark.slow
 
@@ -92,3 +92,53 @@ def test_merge_is_right_or_one_render_repairs_it(
     assert run("check", cwd=project).status == 1
     assert run("render", cwd=project).status == 0
     assert tree(project / "rendered") == expected
+
+
+def revert_earlier_commit(project: Path) -> None:
+    """Start to revert the commit before the last one, which must conflict."""
+    with pytest.raises(AssertionError, match="could not revert"):
+        git(project, "revert", "--no-commit", "HEAD~")
+
+
+def test_conflict_markers_do_not_become_a_prompt(tmp_path: Path) -> None:
+    find_program("kustomize")
+    project = shutil.copytree(REPOSITORY / "examples/environments", tmp_path / "project")
+    prompt = project / "base/prompt.md"
+    for text in "Think.\n", "Guess.\n", "Guess quickly.\n":
+        prompt.write_text(text)
+        publish(project)
+    revert_earlier_commit(project)
+    before = tree(project / "staging")
+
+    refused = run("render", "staging", "--keep-going", cwd=project)
+    assert refused.status == 1
+    assert "error[SourceUnreadable]: the file contains merge conflict markers" in refused.err
+    assert "base/prompt.md:1" in refused.err
+    assert tree(project / "staging") == before
+
+    # The file need not be staged, and the conflicts in production's output do not stop staging.
+    prompt.write_text("Think quickly.\n")
+    assert run("render", "staging", cwd=project).status == 0
+    assert run("check", "staging", cwd=project).status == 0
+
+
+@pytest.mark.parametrize(("choice", "stays"), [("rm", False), ("add", True)])
+def test_revert_of_a_new_agent_that_was_edited_asks_whether_it_stays(
+    tmp_path: Path, choice: str, stays: bool
+) -> None:
+    project = write_sources(tmp_path)
+    publish(project)
+    add_agent(project, "rye")
+    publish(project)
+    edit(project / "rye.yaml", "You are the rye.", "You rise.")
+    publish(project)
+    revert_earlier_commit(project)
+
+    refused = run("render", cwd=project)
+    assert refused.status == 1
+    assert "one side deleted it" in refused.err
+    assert "rye.yaml" in refused.err
+
+    git(project, choice, "rye.yaml")
+    assert run("render", cwd=project).status == 0
+    assert any(project.glob("rendered/*/*/rye")) == stays
