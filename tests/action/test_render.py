@@ -120,7 +120,7 @@ def test_revert_after_a_later_merge_opens_one_pull_request(
     github: GitHub, bad_merge: str, parent: str
 ) -> None:
     commit = git(github.path, "rev-parse", bad_merge + parent)
-    first, repeated = (dispatch(github, revert=commit) for _ in range(2))
+    first, repeated = (dispatch(github, revert=pasted) for pasted in (commit, f"{commit} "))
     assert "Merge conflict in rendered/" in first.stdout
     assert (first.returncode, repeated.returncode) == (0, 0), first.stdout + repeated.stdout
     (pull,) = github.resources["pulls"]
@@ -128,6 +128,8 @@ def test_revert_after_a_later_merge_opens_one_pull_request(
     manifest = merge_and_read_manifest(github, pull["head"].removeprefix("shop:"))
     assert "Find out why Pods fail." in manifest
     assert "model: large" in manifest
+    # The merged branch is still there, so another run has nothing left to revert.
+    assert "::error::Nothing to revert" in dispatch(github, revert=commit).stdout
 
 
 def test_main_is_merged_into_a_conflicting_branch(github: GitHub, bad_merge: str) -> None:
