@@ -339,7 +339,7 @@ def test_risk_hook_reviews_pushes(hooks: Hooks, risk_repo: Path, tmp_path: Path)
     git(risk_repo, "remote", "add", "origin", str(tmp_path / "origin"))
     hooks.call(risk_repo, find_program("pre-commit"), "install", "--hook-type=pre-push")
     push = ("git", "push", "origin", "main")
-    assert "ops/analyst" in hooks.call(risk_repo, *push).stdout  # A first push is reviewed whole.
+    assert "+ Agent shop/medic" in hooks.call(risk_repo, *push).stdout  # A first push is reviewed whole.
     hooks.call(risk_repo, *push, "--no-verify")
     assert "Passed" in hooks.call(risk_repo, "git", "merge", "--no-edit", "risky").stdout
     assert "shop/medic" in hooks.call(risk_repo, *push).stdout
