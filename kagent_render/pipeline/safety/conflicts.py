@@ -5,8 +5,7 @@ rendered files, so a conflict in a source is easy to miss. Markers in a manifest
 those in a prompt's file would become a part of the prompt. If one side deleted a manifest that the other
 edited, Git leaves the file without any markers, and the agent would stay.
 
-We do not know which files a build may read, so this applies to all files except rendered output. Git would
-not commit with any of these conflicts either.
+We do not know which files a build may read, so this applies to all files except rendered output.
 """
 
 from __future__ import annotations
@@ -17,43 +16,42 @@ from typing import Final
 
 from kagent_render.common.diagnostics.model import Diagnostic, SourcePosition
 from kagent_render.common.diagnostics.reasons import Reason
-from kagent_render.common.errors import RenderError
 from kagent_render.common.fs import Reader, is_within, parent_paths
 from kagent_render.common.values import group_by
 from kagent_render.manifests.config import config_path, output_path
 from kagent_render.manifests.renderconfig import read_output_settings
+from kagent_render.pipeline.opening.outputs import open_project_merge
 from kagent_render.pipeline.opening.projects import OpenedProject
+from kagent_render.revision.paths import DEFAULT_OUTPUT
 from kagent_render.sources.files.checkout import Checkout
-from kagent_render.sources.files.readers import GitWorkTree
 from kagent_render.sources.git.plumbing import list_conflicts
 
+_MARKER: Final = re.compile(rb"^(?:<{7,}|>{7,}) ", re.MULTILINE)
 _OURS_AND_THEIRS: Final = frozenset({2, 3})
 """The stages of a conflict in a file that both sides have. See `IndexEntry`."""
 
 
 def check_conflicts(project: OpenedProject) -> Iterator[Diagnostic]:
-    """Report each unresolved merge conflict in the working tree that rendering would not resolve."""
-    files = project.repository_files
-    # The reader of the index refuses such files by itself, and a commit has none.
-    if project.repository is None or not isinstance(files, GitWorkTree):
+    """Report each open conflict of an unfinished merge that rendering would not resolve."""
+    if project.repository is None or open_project_merge(project) is None:
         return
-    try:
-        conflicts = list_conflicts(project.repository, resolved=False)
-    except RenderError:
-        return  # A working tree is usable without Git.
+    files = project.repository_files
+    unstaged = {version.path for version in list_conflicts(project.repository, resolved=False)}
+    # `git add .` makes Git count a conflict as resolved, although the file still has its markers.
+    conflicts = list_conflicts(project.repository, resolved=True)
     for path, versions in group_by(conflicts, lambda version: version.path).items():
         if not files.exists(path) or _is_output(files, path):
             continue
         text = Checkout(files).peek(path)
-        if marker := re.search(rb"(?m)^<{7} ", text):
+        if marker := _MARKER.search(text):
             line = text.count(b"\n", 0, marker.start()) + 1
             message, step = "the file contains merge conflict markers", "resolve the conflict"
-        elif not _OURS_AND_THEIRS.issubset(version.stage for version in versions):
+        elif path in unstaged and not _OURS_AND_THEIRS.issubset(version.stage for version in versions):
             line = 1
-            message = "the file has a merge conflict, because one side deleted it and the other changed it"
-            step = "delete it with `git rm` or keep it with `git add`"
+            message = "the file has a merge conflict, because one side deleted or moved it"
+            step = "keep it with `git add` or delete it with `git rm`"
         else:
-            continue  # The user has removed the markers, and will stage the file together with the output.
+            continue  # The user has resolved it, and may stage the file later, together with the output.
         yield Diagnostic(
             Reason.SOURCE_UNREADABLE,
             message,
@@ -66,7 +64,10 @@ def check_conflicts(project: OpenedProject) -> Iterator[Diagnostic]:
 def _is_output(files: Reader, path: str) -> bool:
     """Return whether a file is in the output directory of any project, which need not be the current one."""
     for directory in parent_paths(path):
+        if not files.exists(config_path(directory)):
+            continue
+        # The settings cannot be read if they have a conflict too.
         settings = read_output_settings(files, config_path(directory))
-        if settings and is_within(path, output_path(directory, settings.output)):
+        if is_within(path, output_path(directory, settings.output if settings else DEFAULT_OUTPUT)):
             return True
     return False

@@ -116,7 +116,11 @@ def test_conflict_markers_do_not_become_a_prompt(tmp_path: Path) -> None:
     assert "base/prompt.md:1" in refused.err
     assert tree(project / "staging") == before
 
-    # The file need not be staged, and the conflicts in production's output do not stop staging.
+    git(project, "add", "base")
+    for options in (), ("--staged",):
+        assert "base/prompt.md:1" in run("render", "staging", *options, cwd=project).err
+
+    # The resolution need not be staged, and the conflicts in production's output do not stop staging.
     prompt.write_text("Think quickly.\n")
     assert run("render", "staging", cwd=project).status == 0
     assert run("check", "staging", cwd=project).status == 0
@@ -136,7 +140,7 @@ def test_revert_of_a_new_agent_that_was_edited_asks_whether_it_stays(
 
     refused = run("render", cwd=project)
     assert refused.status == 1
-    assert "one side deleted it" in refused.err
+    assert "one side deleted or moved it" in refused.err
     assert "rye.yaml" in refused.err
 
     git(project, choice, "rye.yaml")
