@@ -1,6 +1,7 @@
 # These replace the trial's settings. Every listener still stays on the Pod's loopback address.
 cluster: true
 cluster-writes: nothing
+delete-templates-after: never
 state: /var/lib/kagent-apply
 tokens: /tmp/tokens.yaml
 delete-idle-after: 24h

@@ -49,6 +49,7 @@ BACKENDS: Final[Mapping[str, BackendEntry]] = {
             "substrate_router",
             "shared_worker_pools",
             "max_preparing",
+            "delete_templates_after",
         ),
         "{flag} requires an external Substrate",
         "set `--substrate` to its address",

@@ -172,7 +172,7 @@ def test_remote_repository_and_substrate(cluster: Cluster, tmp_path: Path) -> No
             "--cluster",
             "--kubeconfig",
             str(cluster.kubeconfig),
-            "--cluster-grace",
+            "--delete-templates-after",
             "1",
         ) as server,
     ):

@@ -242,7 +242,7 @@ def test_twenty_commits_leave_only_the_templates_in_use(
             **shipped.on_substrate(api, "127.0.0.1:1"),
             repo=str(upstream.directory),
             store=postgresql_server.fresh_database(),
-            cluster_grace=0.1,
+            delete_templates_after=0.1,
         )
         with (
             composition.run_in_process(settings, tmp_path / "state") as (server, components),
