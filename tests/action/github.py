@@ -226,11 +226,6 @@ class GitHub:
             return 422, {"message": "Body is too long"}
         if path not in self.resources:
             return (200, []) if re.fullmatch(r"commits/\w+/pulls", path) else (404, {"message": "Not Found"})
-        if (method, path) == ("POST", "pulls"):
-            if any(pull["head"] == sent["head"] for pull in self.resources[path]):
-                return 422, {"message": "A pull request already exists"}
-            self.resources[path].append({"html_url": f"https://{HOST}/shop/agents/pull/99", **sent})
-            return 201, self.resources[path][-1]
         if method == "POST":
             comment = {"id": len(self.resources), "user": {"login": BOT}, **sent}
             self.resources[f"issues/comments/{comment['id']}"] = comment

@@ -1,4 +1,4 @@
-"""Run the guide's workflow that renders a pull request, a revert or a merge, with the real `act` and `gh`.
+"""Run the guide's workflow that renders a pull request, a revert or a merge, with the real `act`.
 
 actions/checkout is replaced by a clone of a local repository. setup-python and our installation do nothing.
 """
@@ -14,7 +14,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from tests.action.github import HOST, TOKEN, GitHub, Json
+from tests.action.github import GitHub, Json
 from tests.docs.markdown import code_blocks, read_page
 from tests.git_repositories import commit_all, git
 from tests.publishing import AGENT, Shop, skill_text
@@ -28,7 +28,9 @@ pytestmark = pytest.mark.server
 )
 
 
-def run_workflow(root: Path, trigger: str, event: Json, commit: str) -> subprocess.CompletedProcess[str]:
+def run_workflow(
+    root: Path, trigger: str, event: Json, commit: str, attempt: int = 1
+) -> subprocess.CompletedProcess[str]:
     """Handle an event in a checkout of `commit`. The repository at `root` stands for the one on GitHub."""
     directory = root.parent
     (directory / "event.json").write_text(json.dumps(event))
@@ -38,11 +40,8 @@ def run_workflow(root: Path, trigger: str, event: Json, commit: str) -> subproce
         "--secret=RENDER_TOKEN=token",
         "--secret=GITHUB_TOKEN=token",
         "--env=GITHUB_REPOSITORY=shop/agents",
-        "--env=GITHUB_REPOSITORY_OWNER=shop",
-        f"--env=GH_CONFIG_DIR={directory}",
-        f"--env=GH_HOST={HOST}",
-        f"--env=GH_ENTERPRISE_TOKEN={TOKEN}",
-        "--env=GH_TELEMETRY=0",
+        "--env=GITHUB_RUN_ID=7",
+        f"--env=GITHUB_RUN_ATTEMPT={attempt}",
     ]
     scripts = {"clone": f"git clone '{root}' . && git checkout {commit}", "python": "true"}
     steps = yaml.safe_load(WORKFLOW.text)["jobs"]["render"]["steps"]
@@ -101,12 +100,11 @@ def bad_merge(github: GitHub) -> str:
         github.change(old, new)
         github.make_event("opened")
         github.merge("--no-ff")
-    github.resources["pulls"] = []
     return git(github.path, "rev-parse", "main~")
 
 
-def dispatch(github: GitHub, **inputs: str) -> subprocess.CompletedProcess[str]:
-    return run_workflow(github.path, "workflow_dispatch", {"inputs": inputs}, "main")
+def dispatch(github: GitHub, attempt: int = 1, **inputs: str) -> subprocess.CompletedProcess[str]:
+    return run_workflow(github.path, "workflow_dispatch", {"inputs": inputs}, "main", attempt)
 
 
 def merge_and_read_manifest(github: GitHub, branch: str) -> str:
@@ -116,31 +114,49 @@ def merge_and_read_manifest(github: GitHub, branch: str) -> str:
 
 
 @pytest.mark.parametrize("parent", ["", "^2"], ids=["merge commit", "ordinary commit"])
-def test_revert_after_a_later_merge_opens_one_pull_request(
+def test_each_revert_after_a_later_merge_pushes_a_branch_and_prints_its_link(
     github: GitHub, bad_merge: str, parent: str
 ) -> None:
     commit = git(github.path, "rev-parse", bad_merge + parent)
-    first, repeated = (dispatch(github, revert=pasted) for pasted in (commit, f"{commit} "))
-    assert "Merge conflict in rendered/" in first.stdout
-    assert (first.returncode, repeated.returncode) == (0, 0), first.stdout + repeated.stdout
-    (pull,) = github.resources["pulls"]
-    assert pull["title"].startswith("Revert ")
-    manifest = merge_and_read_manifest(github, pull["head"].removeprefix("shop:"))
+    git(github.path, "tag", "origin/main", f"{bad_merge}~")
+    for attempt, pasted in (1, commit), (2, f"{commit} "):
+        result = dispatch(github, attempt, revert=pasted)
+        assert result.returncode == 0, result.stdout
+        assert "Merge conflict in rendered/" in result.stdout
+        # act marks a step's log with a bar, and quotes its summary.
+        link = f"Open the pull request: https://github.com/shop/agents/pull/new/revert-7-{attempt}"
+        assert f"| {link}" in result.stdout
+        assert f"Summary - {link}" in result.stdout
+        assert git(github.path, "rev-parse", f"revert-7-{attempt}~") == git(github.path, "rev-parse", "main")
+    manifest = merge_and_read_manifest(github, "revert-7-2")
     assert "Find out why Pods fail." in manifest
     assert "model: large" in manifest
-    # The merged branch is still there, so another run has nothing left to revert.
-    assert "::error::Nothing to revert" in dispatch(github, revert=commit).stdout
+    assert "::error::Nothing to revert" in dispatch(github, 3, revert=commit).stdout
+
+
+def test_planted_branch_is_never_offered_as_the_revert(github: GitHub, bad_merge: str) -> None:
+    git(github.path, "switch", "--quiet", "--create", "revert-7-1")
+    github.change("Guess.", "Lie.")
+    git(github.path, "switch", "--quiet", "main")
+    branches = git(github.path, "for-each-ref")
+    result = dispatch(github, revert=bad_merge)
+    assert result.returncode != 0
+    assert "[rejected]" in result.stdout
+    assert "/pull/new/revert" not in result.stdout
+    assert git(github.path, "for-each-ref") == branches
+    assert dispatch(github, 2, revert=bad_merge).returncode == 0
+    assert "Find out why Pods fail." in merge_and_read_manifest(github, "revert-7-2")
 
 
 def test_main_is_merged_into_a_conflicting_branch(github: GitHub, bad_merge: str) -> None:
     git(github.path, "switch", "--quiet", "--create", "behind", bad_merge)
     github.change("Guess.", "Think.")
     git(github.path, "switch", "--quiet", "main")
+    for name in "origin/main", "origin/behind":
+        git(github.path, "tag", name, f"{bad_merge}~")
     result = dispatch(github, branch="behind")
     assert "Merge conflict in rendered/" in result.stdout
     assert result.returncode == 0, result.stdout
-    # The branch's author could approve a pull request that was opened in the name of the token's owner.
-    assert github.resources["pulls"] == []
     manifest = merge_and_read_manifest(github, "behind")
     assert "Think." in manifest
     assert "model: large" in manifest
@@ -160,4 +176,3 @@ def test_bad_request_pushes_nothing(github: GitHub, bad_merge: str) -> None:
         assert result.returncode != 0
         assert f"::error::{error}" in result.stdout
     assert git(github.path, "for-each-ref") == branches
-    assert github.resources["pulls"] == []
