@@ -7,7 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from kagent_apply import Client, RequestError, Settings, serve
+from kagent_apply import Chat, Client, RequestError, Settings, serve
+from kagent_apply.errors import ConfigError
 from tests.apply.server.a2a_calls import Caller, RejectedError, message
 from tests.apply.server.pool import send
 from tests.git_repositories import commit_all, git
@@ -32,7 +33,10 @@ EDITS: dict[str, tuple[Objects, str]] = {
         "2 agents replaced",
     ),
     "removed": ({CLERK: None}, "1 agent removed"),
-    "copied": ({f"{CLERK} harnesses include": [{"name": "runtime"}, {"name": "other"}]}, "1 new agent"),
+    "copied": (
+        {f"{CLERK} harnesses include": [{"name": "runtime"}, {"name": "other"}]},
+        "1 agent on a second Harness",
+    ),
 }
 
 
@@ -58,6 +62,7 @@ def test_review_predicts_which_calls_fail(tmp_path: Path, edit: Objects, verdict
         )
         caller = Caller(server, "GRPC", "shop/clerk")
         conversation = send(caller, "before")
+        instance_id = client.start("shop/clerk", request_id="first").instance_id
         after = commit(repository, patch(BASE, edit))
         server.reload()
         wait_until(
@@ -67,6 +72,9 @@ def test_review_predicts_which_calls_fail(tmp_path: Path, edit: Objects, verdict
         review = repository.run("diff", "HEAD~", "HEAD").json
         assert verdict in review["verdict"]
         assert not review["risky"]
+        breaks_name = fails(lambda: client.start("shop/clerk", request_id="first"))
+        assert ("can break callers" in review["verdict"]) == breaks_name
+        assert "".join(Chat(client, "shop", instance_id).stream("again")) == "again"
         said = " ".join(effect["message"] for effect in review["effects"])
         assert send(caller, "after", conversation) == conversation
         assert ("CreateAgentInstance" in said) == fails(
@@ -79,6 +87,6 @@ def test_review_predicts_which_calls_fail(tmp_path: Path, edit: Objects, verdict
 def fails(call: Callable[[], object]) -> bool:
     try:
         call()
-    except (RequestError, RejectedError):
+    except (ConfigError, RequestError, RejectedError):
         return True
     return False

@@ -188,7 +188,7 @@ def test_headline_counts_removed_agents_beside_new_ones(shop: Shop) -> None:
     shop.objects["Agent-clerk"]["metadata"]["name"] = "porter"
     shop.inline["systemPrompt"] = "Carry."
     shop.lock("porter")
-    assert "1 agent removed · 1 new agent" in shop.run("diff").out.splitlines()[0]
+    assert "1 agent removed, which can break callers · 1 new agent" in shop.run("diff").out.splitlines()[0]
 
 
 @pytest.mark.parametrize("output", ["text", "mermaid"])

@@ -16,6 +16,7 @@ from tests.review.diff.builders import edited, review
 from tests.review.locks.projects import Objects, Scenario, compare, list_rules, patch
 
 STEPS = "".join(f"Step {number}: be careful.\n" for number in range(100))
+HARNESSES = "AgentTemplate/clerk harnesses include"
 
 
 def test_distant_edits_are_not_folded() -> None:
@@ -62,6 +63,42 @@ def test_sentence_for_the_action_reveals_a_lookalike_tool() -> None:
     scenario = Scenario("default", {"AgentTemplate/clerk tools": [{"mcp": binding}]})
     (risk,) = review_to_json(compare(scenario.base, scenario.head))["risks"]
     assert r"l\u0456st, 削除" in risk["message"]
+
+
+def build_project(*spare_harnesses: str) -> Objects:
+    """Return two independent agents on the Harness `runtime`, and unused copies of that Harness."""
+    seed = Scenario("seed", {"AgentTemplate/clerk tools": None}).head
+    return patch(seed, {f"Harness/{name}": seed["Harness/runtime"] for name in spare_harnesses})
+
+
+@pytest.mark.parametrize(
+    ("edit", "fate"),
+    [
+        ({"AgentTemplate/clerk": None}, "removed"),
+        ({HARNESSES: [{"name": "spare"}]}, "replaced"),
+        ({HARNESSES: [{"name": "runtime"}, {"name": "spare"}]}, "on a second Harness"),
+    ],
+)
+def test_every_format_warns_of_broken_callers_beside_a_risk(edit: Objects, fate: str) -> None:
+    base = build_project("spare")
+    commands: Objects = {f"Harness/{name} workload command": ["coder"] for name in ("runtime", "spare")}
+    result = compare(base, patch(base, {**edit, **commands}))
+    assert result.is_risky
+    for text in (
+        " ".join(" ".join(format_text(result, Style(False))).split()),
+        format_markdown(result, 60_000),
+        format_html(result),
+        review_to_json(result)["verdict"],
+    ):
+        assert f"1 agent {fate}, which can break callers" in text
+
+
+def test_third_harness_breaks_no_further_callers() -> None:
+    harnesses = [{"name": name} for name in ("runtime", "second", "third")]
+    base = build_project("second", "third")
+    result = compare(patch(base, {HARNESSES: harnesses[:2]}), patch(base, {HARNESSES: harnesses}))
+    assert "1 new agent" in format_verdict(result)
+    assert "callers" not in format_verdict(result)
 
 
 def test_verdict_says_what_a_new_agent_gets() -> None:
