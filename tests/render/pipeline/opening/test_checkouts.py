@@ -10,7 +10,7 @@ import pytest
 from kagent_render.sources.files.readers import GitIndex, GitWorkTree
 from kagent_render.upgrade.edits import FileEdit, write_edits
 from tests.git_repositories import git, stage_files
-from tests.running import run
+from tests.running import run, tree
 from tests.support import REPOSITORY
 
 FILES = {
@@ -32,6 +32,20 @@ def test_line_endings_agree_with_git_add(tmp_path: Path, autocrlf: str, attribut
     read = list(map(GitWorkTree(tmp_path).read, FILES))
     git(tmp_path, "add", ".")
     assert read == list(map(GitIndex(tmp_path).read, FILES))
+
+
+@pytest.mark.parametrize("attribute", ["-diff", "binary"])
+def test_attributes_further_up_cannot_hide_the_output_from_git(tmp_path: Path, attribute: str) -> None:
+    project = shutil.copytree(REPOSITORY / "examples/oncall", tmp_path / "project")
+    (project / ".gitattributes").write_text(f"rendered/** {attribute}\n")
+    (project / "rendered/.gitattributes").unlink()
+    assert run("render", "--offline", cwd=project).status == 0
+    stage_files(project, {})
+    # Git prints `-` in place of the number of added lines if it does not show a file's diff.
+    changes = git(project, "diff", "--staged", "--numstat", "rendered").splitlines()
+    added = [line.split()[0] for line in changes]
+    assert len(added) == len(tree(project / "rendered"))
+    assert "-" not in added
 
 
 def test_edit_keeps_the_line_endings_of_the_clone(tmp_path: Path) -> None:
