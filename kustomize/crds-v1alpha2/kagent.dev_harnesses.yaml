@@ -169,6 +169,31 @@ spec:
               python:
                 description: Runs agents in the Python runtime.
                 type: object
+              resources:
+                description: CPU and memory limits of each sandbox. Defaults to `substrate.resources` in `kagent-render.yaml`.
+                type: object
+                properties:
+                  cpu:
+                    description: CPU limit, such as `500m` or `2`. A fraction needs quotes, as in `"1.5"`.
+                    anyOf:
+                    - type: integer
+                    - type: string
+                    minimum: 1
+                    maximum: 999
+                    maxLength: 7
+                    pattern: ^([0-9]{1,6}m|[0-9]{1,3}(\.[0-9]{1,3})?)$
+                    x-kubernetes-int-or-string: true
+                    x-kubernetes-validations:
+                    - message: the CPU limit must not be zero
+                      rule: type(self) == int || self.matches('[1-9]')
+                  memory:
+                    description: Memory limit, such as `512Mi` or `2Gi`.
+                    type: string
+                    maxLength: 12
+                    pattern: ^([0-9]{1,6}(?:\.[0-9]{1,3})?)([MGT]i?)$
+                    x-kubernetes-validations:
+                    - message: the memory limit must not be zero
+                      rule: self.matches('[1-9]')
               substrate:
                 description: Worker pool and snapshot settings. Defaults to `substrate` in `kagent-render.yaml`.
                 type: object

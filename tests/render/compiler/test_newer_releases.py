@@ -10,6 +10,8 @@ import yaml
 
 from tests.git_repositories import commit_all
 from tests.render.shop import SERVER, SUBSTRATE, Shop, sub_agent
+from tests.render.team import edit
+from tests.running import run
 from tests.support import REPOSITORY
 
 
@@ -28,6 +30,19 @@ def test_harness_overrides_the_resources_and_pool_namespace_of_the_project(tmp_p
     shop.harness["substrate"] = SUBSTRATE | {"workerPoolRef": {"name": "pool", "namespace": "workers"}}
     lock = shop.lock()
     assert (lock["digests"], lock.get("settings")) == (expected, None)
+
+
+def test_harness_of_the_default_api_sets_its_resources(tmp_path: Path) -> None:
+    assert run("init", cwd=tmp_path).status == 0
+    assert run("render", "--offline", cwd=tmp_path).status == 0
+    commit_all(tmp_path)
+    edit(tmp_path / "agents/python-runtime.yaml", "  python: {}", "  python: {}\n  resources: {memory: 4Gi}")
+    assert run("render", "--offline", "--strict", cwd=tmp_path).status == 0
+    template = tmp_path / "rendered/agent-team/python-runtime/assistant/actortemplates/_top.yaml"
+    limits = yaml.safe_load(template.read_text())["spec"]["resources"]["limits"]
+    assert limits == {"cpuMillicores": "1000", "memoryBytes": str(4 << 30)}
+    assert re.search("resources.memory.*4Gi", run("diff", cwd=tmp_path).out)
+    assert run("diff", "-o", "json", cwd=tmp_path).json["risks"] == []
 
 
 def test_review_of_the_new_fields(tmp_path: Path) -> None:

@@ -51,6 +51,7 @@ _MATCHING: Final = {
     "^([a-z0-9]([-a-z0-9]*": ["app", "example.com/stage"],
     "^[A-Za-z0-9][A-Za-z0-9._-]{0,254}$": ["skills", "B.1_x"],
     "^[a-z0-9-]{0,63}$": ["eu-central-1", ""],
+    "^([0-9]{1,6}(?:": ["512Mi", "1.5G", "0.0Gi"],
     "^[ -<>-~]+$": ["LOG_LEVEL", "A B", "~"],
     "^[^*?[]*$": ["runtime", "a]b"],
     "^[a-z0-9][a-z0-9-]*$": ["platform", "cluster-a-1", "9", "a-"],
@@ -91,7 +92,7 @@ def valid_value(schema: Schema, random: Random, name: str = "") -> Any:
     if "enum" in schema:
         return random.choice(schema["enum"])
     if schema.get("x-kubernetes-int-or-string"):
-        return random.choice([0, 1, "1", "1Mi", "-.5e+3", "+1.k"])
+        return random.choice([0, 1, 1000, "1", "0m", "500m", "1Mi", "-.5e+3", "+1.k"])
     match schema.get("type"):
         case "object":
             return _valid_object(schema, random)

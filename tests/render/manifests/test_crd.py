@@ -22,6 +22,7 @@ _SOURCE: Final = r"(plugins|skills)\[\]\.source"
 
 DIFFERENCES: Final = {
     "the command that an actor needs in order to boot": (r"workload\.(command|args)(\[\])? \w+",),
+    "the limits of a sandbox, which kagent 1.1 also gives to the Harness": (r"resources\S* \S+",),
     "the proposal's own fields, which upstream renamed, dropped or made mandatory": (
         r" (required|x-kubernetes-validations)",
         r"(kagent|python) type",

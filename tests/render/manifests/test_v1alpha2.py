@@ -17,6 +17,19 @@ HARNESS = {
         "spec.workload.image",
         9,
     ),
+    "memory without a unit": (
+        "python: {}\nresources:\n  cpu: 2\n  memory: 4096",
+        "InvalidSpec",
+        "spec.resources.memory",
+        10,
+    ),
+    "memory in an unknown unit": (
+        "python: {}\nresources:\n  memory: 4GB",
+        "InvalidSpec",
+        "spec.resources.memory",
+        9,
+    ),
+    "no CPU": ("python: {}\nresources:\n  cpu: 0", "InvalidSpec", "spec.resources.cpu", 9),
     "a variable set twice": (
         "python: {}\nenv:\n- name: A\n  value: x\n- name: A\n  value: z",
         "InvalidSpec",
