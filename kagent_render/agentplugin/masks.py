@@ -2,7 +2,10 @@
 
 A lock pins the digest of the masked copy, and `verify` makes the copy again to compare the two. If a later
 release masked one character more, it would call an honest copy forged. So this module does not use the
-scanners in `redaction`, which may improve in any release. Changing a rule here needs a new `FORMAT`.
+scanners in `redaction`, which may improve in any release.
+
+A new `FORMAT` is not enough to change a rule here, because `render` reuses the copies in the output and in
+the cache. That release must also make the copies again, and raise `_FORMAT_VERSION` in `artifacts/cache.py`.
 
 A mask must not hide code. It therefore never covers a quote or a bracket, and a name such as `key` is not
 enough: the value must look generated too.

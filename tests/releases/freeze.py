@@ -1,6 +1,7 @@
 """Freeze what this release writes in `tests/releases/VERSION`, for later releases to be tested against.
 
     projects/      sources, with their rendered output
+    plugin/        the files of a plugin, with their masked copy
     installation/  a database and its sandboxes, with a finished task, a checkpoint and a waiting approval
     conversation/  the same for the real python engine, with the requests that its model is sent next
     api.binpb      the protobuf descriptors of the server's API
@@ -20,6 +21,7 @@ from pathlib import Path
 from kagent_render import __version__
 from tests.git_repositories import git
 from tests.golden.rendering import render_copy
+from tests.releases.awkward import freeze_plugin, write_awkward_project
 from tests.releases.conversation import freeze_conversation
 from tests.releases.frozen import DIRECTORY
 from tests.releases.installation import NAMESPACE, Installation, create_instance
@@ -45,6 +47,7 @@ def _freeze_projects(target: Path) -> None:
     for project in target.iterdir():
         done = run("render", "--offline", cwd=project)
         assert done.status == 0, done.err
+    write_awkward_project(target / "awkward")
     for name in _GOLDEN:
         render_copy(name, target / name)
 
@@ -66,6 +69,7 @@ def main() -> None:
         os.environ["XDG_CACHE_HOME"] = temporary
         release = Path(temporary, "release")
         _freeze_projects(release / "projects")
+        freeze_plugin(release / "plugin")
         with Installation(Path(temporary), release / "projects/incident") as installation:
             freeze_installation(installation, release / "installation")
         freeze_conversation(release, Path(temporary))
