@@ -1,0 +1,14 @@
+apiVersion: api.kagent.dev/v1alpha3
+kind: Agent
+metadata:
+  namespace: shop
+  name: block
+spec:
+  template:
+    inline:
+      modelConfig:
+        name: model
+      systemPrompt: "Zo\xEB \u65E5\u672C\u8A9E \u05E9\u05DC\u05D5\u05DD \u2764\uFE0F\
+        \ 1\uFE0F\u20E3 \U0001F600\n\n  indented\twith a tab\n# no comment\n---\n\n"
+  harnessRef:
+    name: runtime
