@@ -158,6 +158,73 @@ def test_does_not_exclude_a_template_that_is_built(repo: Repository) -> None:
     assert "sources" not in init(repo)
 
 
+def sample(metadata: str, kind: str = "Agent", version: str = "kagent.dev/v1alpha2") -> str:
+    return f"apiVersion: {version}\nkind: {kind}\nmetadata: {{{metadata}}}\nspec: {{}}\n"
+
+
+SAMPLE = sample("name: sample, namespace: <team>")
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        MODEL.replace("name: model", "name: model, namespace: <team>") + f"---\n{SAMPLE}",
+        sample("name: YOUR_AGENT"),
+        sample("name: sample, namespace: [team]"),
+        sample("name: sample, namespace: my.team"),
+        sample("name: <name>", "Agent", "api.kagent.dev/v1alpha3"),
+        sample("name: <name>", "AgentTemplate") + "---\n" + sample("name: <name>", "Harness"),
+        sample("name: <name>", "PlatformAgent", "kubeagents.x-k8s.io/v1alpha1"),
+    ],
+    ids=["namespace", "name", "list", "dot", "kagent 1.x", "proposal", "kube-agents"],
+)
+def test_excludes_a_sample_and_says_so(repo: Repository, text: str) -> None:
+    repo.write({"base/agents.yaml": OLD_AGENTS})
+    expected = init(repo) | {"sources": ["!docs/setup.yaml"]}
+    repo.write({"kagent-render.yaml": None, "docs/setup.yaml": text})
+    message = run("init", cwd=repo.path).err
+    assert "excluded the sample `docs/setup.yaml`" in message
+    assert "InvalidSpec" not in message
+    assert yaml.safe_load((repo.path / "kagent-render.yaml").read_text())["spec"] == expected
+    assert "name: clerk" in repo.render()
+
+
+def test_excludes_a_sample_that_is_the_only_agent(repo: Repository) -> None:
+    repo.write({"docs/setup.yaml": SAMPLE})
+    assert init(repo, "docs")["sources"] == ["!setup.yaml"]
+    assert repo.run("render", "docs").errors == []
+
+
+@pytest.mark.parametrize(
+    "files",
+    [
+        {"new/agent.yaml": f"{SAMPLE}---\n{AGENT.replace('clerk', 'porter')}"},
+        {"new/agent.yaml": f"{SAMPLE}---\n{AGENT.replace('kagent.dev', 'kagent.io')}"},
+        {"new/agent.yaml": sample("namespace: team")},
+        {"new/agent.yaml": sample("name: sample, labels: {team: <team>}")},
+        {"new/agent.yaml": SAMPLE, "new/kustomization.yaml": {"resources": ["agent.yaml"]}},
+        {"new/agent.yaml": SAMPLE, "new/kustomization.yaml": {"resources": ["agent.yaml", "gone.yaml"]}},
+        {"new/agent.yaml": SAMPLE, "flux.yaml": flux("./new")},
+        {"new/agent.yaml": SAMPLE, "argo.yaml": application("new")},
+        {".kagent/external/agent.yaml": SAMPLE},
+    ],
+    ids=[
+        "valid agent",
+        "header",
+        "no name",
+        "label",
+        "kustomize",
+        "failed build",
+        "Flux",
+        "Argo",
+        "external",
+    ],
+)
+def test_keeps_a_file_that_may_define_a_running_agent(repo: Repository, files: dict[str, Any]) -> None:
+    repo.write({"base/agents.yaml": OLD_AGENTS, **files})
+    assert "sources" not in init(repo)
+
+
 def test_every_environment_renders_beside_a_broken_build(repo: Repository) -> None:
     for name in ("prod", "test"):
         repo.write({f"{name}/kustomization.yaml": overlay(patches=[patch("model", name)])})
