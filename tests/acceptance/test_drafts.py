@@ -207,6 +207,13 @@ def test_pattern_that_selects_nothing(project: Project, pattern: str) -> None:
     assert list_warnings(project) == [("SourceSkipped", "spec.sources[1]")]
 
 
+@pytest.mark.parametrize("directory", ["**", "agents"])
+def test_patterns_that_differ_only_in_their_suffix_count_as_one(project: Project, directory: str) -> None:
+    patterns = [f"{directory}/*.{suffix}" for suffix in ("yaml", "yml", "json")]
+    project.edit(CONFIG, "spec.sources", [*patterns, "agnets/*.yaml", "agnets/*.yml"])
+    assert list_warnings(project) == [("SourceSkipped", f"spec.sources[{index}]") for index in (3, 4)]
+
+
 def test_v0_agent_cannot_be_named_like_a_file_of_the_output(tmp_path: Path) -> None:
     config = {
         "apiVersion": "render.kagent.dev/v1alpha1",

@@ -182,3 +182,14 @@ def test_address_in_a_binding_is_moved_to_a_server() -> None:
 def test_container_of_a_harness_is_not_taken_for_its_engine() -> None:
     hints = {problem.field: problem.hint for problem in check("Harness", "container: {image: a}")}
     assert "`workload`" in str(hints["spec.container"])
+
+
+def test_hint_for_value_from_gives_a_secret_that_can_be_delivered(tmp_path: Path) -> None:
+    assert run("init", cwd=tmp_path).status == 0
+    harness, draft = tmp_path / "agents/python-runtime.yaml", "valueFrom: {secretKeyRef: {name: a, key: b}}"
+    edit(harness, "  python: {}", f"  python: {{}}\n  env: [{{name: GITHUB_TOKEN, {draft}}}]")
+    (error,) = run("render", "--offline", "-o", "json", cwd=tmp_path).errors
+    advice = error["hint"].split("`")[1]
+    blanks = {"NAME": "a", "KEY": "b", "URL": "'https://api.example.com'", "HEADER": "Authorization"}
+    edit(harness, draft, re.sub(r"\b[A-Z]+\b", lambda blank: blanks[blank[0]], advice))
+    assert run("render", "--offline", "-o", "json", cwd=tmp_path).errors == []

@@ -224,6 +224,17 @@ def test_missing_path_stops_a_removal_until_it_is_excluded(mixed: Path, file: st
     assert list_removals(mixed) != []
 
 
+def test_hint_for_a_missing_path_names_the_setting_that_ends_all_such_errors(team: Path) -> None:
+    for name in ("web", "shop"):
+        (team / name).mkdir()
+        (team / name / "kustomization.yaml").write_text(MISSING_PATH)
+    (team / "lead.yaml").unlink()
+    errors = run("render", "-o", "json", cwd=team).errors
+    assert ["`spec.entrypoints`" in error["hint"] for error in errors] == [True, True]
+    edit(team / "kagent-render.yaml", "spec:\n", "spec:\n  entrypoints: []\n")
+    assert run("render", cwd=team).status == 0
+
+
 def test_placeholder_is_reported_beside_a_failed_agent(team: Path) -> None:
     edit(team / "lead.yaml", "name: aws", "name: gone")
     edit(
