@@ -10,13 +10,12 @@ We do not know which files a build may read, so this applies to all files except
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterator
 from typing import Final
 
 from kagent_render.common.diagnostics.model import Diagnostic, SourcePosition
 from kagent_render.common.diagnostics.reasons import Reason
-from kagent_render.common.fs import Reader, is_within, parent_paths
+from kagent_render.common.fs import Reader, find_conflict_marker, is_within, parent_paths
 from kagent_render.common.values import group_by
 from kagent_render.manifests.config import config_path, output_path
 from kagent_render.manifests.renderconfig import read_output_settings
@@ -26,7 +25,6 @@ from kagent_render.revision.paths import DEFAULT_OUTPUT
 from kagent_render.sources.files.checkout import Checkout
 from kagent_render.sources.git.plumbing import list_conflicts
 
-_MARKER: Final = re.compile(rb"^(?:<{7,}|>{7,}) ", re.MULTILINE)
 _OURS_AND_THEIRS: Final = frozenset({2, 3})
 """The stages of a conflict in a file that both sides have. See `IndexEntry`."""
 
@@ -42,9 +40,7 @@ def check_conflicts(project: OpenedProject) -> Iterator[Diagnostic]:
     for path, versions in group_by(conflicts, lambda version: version.path).items():
         if not files.exists(path) or _is_output(files, path):
             continue
-        text = Checkout(files).peek(path)
-        if marker := _MARKER.search(text):
-            line = text.count(b"\n", 0, marker.start()) + 1
+        if line := find_conflict_marker(Checkout(files).peek(path)):
             message, step = "the file contains merge conflict markers", "resolve the conflict"
         elif path in unstaged and not _OURS_AND_THEIRS.issubset(version.stage for version in versions):
             line = 1

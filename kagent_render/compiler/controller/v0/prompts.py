@@ -14,6 +14,7 @@ description in its place, such as `(ConfigMap kagent-builtin-prompts, key safety
 from __future__ import annotations
 
 import re
+from collections.abc import Iterator
 from dataclasses import replace
 
 from kagent_render.common.diagnostics.model import Diagnostic
@@ -24,6 +25,7 @@ from kagent_render.common.gotemplate.errors import TemplateError, TemplateSyntax
 from kagent_render.compiler.controller.v0.checks import warn
 from kagent_render.compiler.controller.v0.model import Use
 from kagent_render.manifests import v0
+from kagent_render.manifests.prompt_hints import check_prompt_key
 
 
 def compose_prompt(agent: Document, uses: list[Use], diagnostics: list[Diagnostic]) -> tuple[str, list[Use]]:
@@ -65,6 +67,14 @@ def compose_prompt(agent: Document, uses: list[Use], diagnostics: list[Diagnosti
         field: tuple(key for name, _, key in included if name == alias) for field, alias in aliases.items()
     }
     return result.text, [replace(use, keys=keys.get(use.field, use.keys)) for use in uses]
+
+
+def check_prompt_sources(uses: list[Use]) -> Iterator[Diagnostic]:
+    """Check the keys of ConfigMaps that a prompt reads. `uses` are those that `compose_prompt` returns."""
+    for use in uses:
+        if use.nearest and ("systemMessageFrom" in use.field or "dataSources" in use.field):
+            for key in use.data(use.nearest):
+                yield from check_prompt_key(use.nearest, key)
 
 
 def _read_raw_prompt(agent: Document, uses: list[Use]) -> str:

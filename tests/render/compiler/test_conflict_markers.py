@@ -1,0 +1,153 @@
+"""Conflict markers in what an agent gets cause a warning, although Git knows of no conflict."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable
+from pathlib import Path
+
+import pytest
+import yaml
+
+from tests.render.shop import Shop
+from tests.support import find_program
+
+CONFLICT = "Refund at most\n<<<<<<< HEAD\n20 dollars.\n=======\n30 dollars.\n>>>>>>> 1a2b3c4 (Raise it)\n"
+HEADING = "Refunds\n=======\n\nWrite `<<<<<<< HEAD` to nobody.\n"
+FRONT_MATTER = "---\nname: refunds\ndescription: Pays money back.\n---\n"
+OLD_API = "kagent.dev/v1alpha2"
+
+
+def write(shop: Shop, path: str, text: str) -> None:
+    (shop.root / path).parent.mkdir(parents=True, exist_ok=True)
+    (shop.root / path).write_bytes(text.encode())
+
+
+def inline(shop: Shop, text: str) -> None:
+    shop.inline["systemPrompt"] = text
+
+
+def sub_agent(shop: Shop, text: str) -> None:
+    shop.add_template("aide", systemPrompt=text)
+    shop.inline["tools"] = [
+        {"subAgent": {"name": "aide", "description": "d", "templateRef": {"name": "aide"}}}
+    ]
+
+
+def config_map(shop: Shop, text: str) -> None:
+    shop.add("ConfigMap", "texts", prompt=text, unused=CONFLICT)
+    del shop.inline["systemPrompt"]
+    shop.inline["systemPromptFrom"] = {"name": "texts", "key": "prompt"}
+
+
+def generated(shop: Shop, text: str) -> None:
+    find_program("kustomize")
+    config_map(shop, text)
+    del shop.objects["ConfigMap-texts"]
+    generator = {"name": "texts", "namespace": "shop", "files": ["prompt=prompt.md"]}
+    kustomization = {"configMapGenerator": [generator], "generatorOptions": {"disableNameSuffixHash": True}}
+    write(shop, "texts/kustomization.yaml", yaml.safe_dump(kustomization))
+    write(shop, "texts/prompt.md", text)
+
+
+def included(shop: Shop, text: str) -> None:
+    shop.add("ConfigMap", "texts", prompt=text, unused=CONFLICT)
+    shop.inline["systemPrompt"] = 'Rules: {{ include "texts/prompt" }}'
+    shop.inline["promptTemplate"] = {"dataSources": [{"name": "texts"}]}
+
+
+def v0_agent(shop: Shop, **prompt: object) -> None:
+    shop.objects.clear()
+    shop.config["target"] = "kagent/v0"
+    shop.add("ModelConfig", "model", OLD_API, model="gpt", apiKeySecret="llm", apiKeySecretKey="key")
+    shop.add("Agent", "clerk", OLD_API, type="Declarative", declarative={"modelConfig": "model", **prompt})
+
+
+def v0_inline(shop: Shop, text: str) -> None:
+    v0_agent(shop, systemMessage=text)
+
+
+def v0_config_map(shop: Shop, text: str) -> None:
+    v0_agent(shop, systemMessageFrom={"type": "ConfigMap", "name": "texts", "key": "prompt"})
+    shop.add("ConfigMap", "texts", prompt=text, unused=CONFLICT)
+
+
+def v0_included(shop: Shop, text: str) -> None:
+    sources = {"dataSources": [{"kind": "ConfigMap", "name": "texts"}]}
+    v0_agent(shop, systemMessage='{{ include "texts/prompt" }}', promptTemplate=sources)
+    shop.add("ConfigMap", "texts", prompt=text, unused=CONFLICT)
+
+
+def skill(shop: Shop, text: str) -> None:
+    write(shop, "refunds/SKILL.md", FRONT_MATTER + text)
+    shop.inline["skills"] = [{"name": "refunds", "source": {"path": "refunds"}}]
+
+
+def plugin(shop: Shop, text: str) -> None:
+    schema = "https://agent-plugins.org/schemas/1.0.0/plugin.schema.json"
+    write(shop, "desk/plugin.json", json.dumps({"$schema": schema, "name": "desk"}))
+    write(shop, "desk/skills/refunds/SKILL.md", FRONT_MATTER)
+    write(shop, "desk/skills/refunds/references/limits.md", text)
+    write(shop, "desk/skills/unused/SKILL.md", FRONT_MATTER.replace("refunds", "unused") + CONFLICT)
+    shop.inline["plugins"] = [{"source": {"path": "desk"}, "skills": ["refunds"]}]
+
+
+PLACES = {
+    inline: ("Agent-clerk.yaml", "spec.template.inline.systemPrompt"),
+    sub_agent: ("AgentTemplate-aide.yaml", "spec.systemPrompt"),
+    config_map: ("ConfigMap-texts.yaml", "data.prompt"),
+    generated: ("texts/prompt.md", "data.prompt"),
+    included: ("ConfigMap-texts.yaml", "data.prompt"),
+    v0_inline: ("Agent-clerk.yaml", "spec.declarative.systemMessage"),
+    v0_config_map: ("ConfigMap-texts.yaml", "data.prompt"),
+    v0_included: ("ConfigMap-texts.yaml", "data.prompt"),
+    skill: ("Agent-clerk.yaml", "spec.template.inline.skills[0].name"),
+    plugin: ("Agent-clerk.yaml", "spec.template.inline.plugins[0].skills[0]"),
+}
+"""The ways in which a text reaches an agent, each with the file and the field that the warning points at."""
+
+
+def list_warnings(shop: Shop) -> list[tuple[str, str]]:
+    result = shop.run("render", "--offline", "-o", "json")
+    assert result.errors == []
+    found = [problem for problem in result.json["diagnostics"] if problem["reason"] == "ConflictMarkers"]
+    return [(problem["source"]["path"], problem["field"]) for problem in found]
+
+
+@pytest.mark.parametrize("place", PLACES)
+def test_markers_get_a_warning_that_can_be_accepted(
+    tmp_path: Path, place: Callable[[Shop, str], None]
+) -> None:
+    shop = Shop(tmp_path)
+    place(shop, CONFLICT)
+    assert list_warnings(shop) == [PLACES[place]]
+    refused = shop.run("render", "--offline", "--strict")
+    assert refused.status == 1
+    (entry,) = [line for line in refused.err.splitlines() if "EXPLAIN WHY" in line]
+    shop.config["accept"] = yaml.safe_load(entry.replace("EXPLAIN WHY", "It teaches Git."))
+    assert shop.run("render", "--offline", "--strict").status == 0
+
+
+@pytest.mark.parametrize("place", PLACES)
+def test_heading_and_unused_text_get_no_warning(tmp_path: Path, place: Callable[[Shop, str], None]) -> None:
+    shop = Shop(tmp_path)
+    place(shop, HEADING)
+    shop.add("ConfigMap", "unrelated", text=CONFLICT)
+    assert list_warnings(shop) == []
+
+
+@pytest.mark.parametrize(
+    ("text", "line"),
+    [
+        (CONFLICT.replace("\n", "\r\n"), 2),
+        ("<<<<<<< ours\nHelp.\n", 1),
+        ("Help.\n\n>>>>>>> theirs", 3),
+        ("Help.\n<<<<<<<<<< HEAD\n", 2),  # The attribute `conflict-marker-size` makes them longer.
+    ],
+)
+def test_any_marker_is_reported_with_its_line(tmp_path: Path, text: str, line: int) -> None:
+    shop = Shop(tmp_path)
+    inline(shop, text)
+    (error,) = shop.run("render", "--strict", "-o", "json").errors
+    assert error["reason"] == "ConflictMarkers"
+    assert f"line {line}," in error["message"]
