@@ -136,6 +136,14 @@ def test_heading_and_unused_text_get_no_warning(tmp_path: Path, place: Callable[
     assert list_warnings(shop) == []
 
 
+def test_variable_of_a_v0_agent_is_not_a_prompt(tmp_path: Path) -> None:
+    shop = Shop(tmp_path)
+    variable = {"name": "SAMPLE", "valueFrom": {"configMapKeyRef": {"name": "texts", "key": "sample"}}}
+    v0_agent(shop, systemMessage="Help.", deployment={"env": [variable]})
+    shop.add("ConfigMap", "texts", sample=CONFLICT)
+    assert list_warnings(shop) == []
+
+
 @pytest.mark.parametrize(
     ("text", "line"),
     [
