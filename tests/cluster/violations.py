@@ -12,6 +12,7 @@ _REFERENCE: Final = {"workerPoolRef": {"name": "pool"}, "snapshotPolicy": {"loca
 _HARNESS: Final = {
     "codex": {},
     "workload": {"image": IMAGE},
+    "resources": {"cpu": 2, "memory": "1.5Gi"},
     "substrate": _REFERENCE,
     "env": [{"name": "A", "value": ""}, {"name": "B", "credentialRef": {"name": "s", "key": "k"}}],
     "allowedAgentTemplates": {
@@ -128,6 +129,12 @@ HARNESS: Final = (
     V("env.1.credentialRef.key", REMOVE, "env[1].credentialRef.key"),
     V("workload.image", "registry.example.com/x:1"),
     V("workload.image", f"user:word@registry.example.com/x@sha256:{ZEROS}"),
+    V("resources.cpu", 0),
+    V("resources.cpu", 1000),
+    V("resources.cpu", "0m"),
+    V("resources.cpu", "two"),
+    V("resources.memory", "0Gi"),
+    V("resources.memory", "4GB"),
     V("substrate.workerPoolRef.name", ""),
     V("substrate.workerPoolRef", {}, "substrate.workerPoolRef.name"),
     V("substrate.workerPoolRef", REMOVE),
