@@ -73,5 +73,8 @@ begin fork "a new sandbox from that snapshot"
 fork=$(create fork "$checkpoint" "$@")
 talk "$fork" "Which word did I ask you to remember?" "$@"
 # An agent with a narrow prompt may decline to answer, so this alone is no failure.
-case $task in *[Jj]uniper*) ;; *) echo "warning: the fork did not repeat the word, so its memory is not proven" >&2 ;; esac
+case $task in
+  *[Jj]uniper*) echo "The fork remembers the word." ;;
+  *) echo "warning: the fork did not repeat the word, so its memory is not proven" >&2 ;;
+esac
 begin delete "both instances and the checkpoint"

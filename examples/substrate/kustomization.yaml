@@ -4,11 +4,10 @@ kind: Kustomization
 resources:
 - ../../kustomize/trial
 - access.yaml
+- service.yaml
+- model.yaml
 - worker-pool.yaml
 - agents/rendered
-images:
-- name: kagent-apply-local
-  newName: kagent-apply
 configMapGenerator:
 - name: kagent-apply
   namespace: agent-team
@@ -16,4 +15,16 @@ configMapGenerator:
   files:
   - settings.yaml
 patches:
-- path: certificates.yaml
+- path: deployment.yaml
+# As in the full installation, the calls of sandboxes arrive through Substrate's egress gateway.
+- target: {kind: NetworkPolicy}
+  patch: |
+    - op: add
+      path: /spec/ingress/-
+      value:
+        from:
+        - namespaceSelector:
+            matchLabels:
+              kubernetes.io/metadata.name: ate-system
+        ports:
+        - {port: 8085, protocol: TCP}

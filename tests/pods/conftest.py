@@ -24,6 +24,7 @@ from tests.pods.cluster import (
     wait_for_pod,
 )
 from tests.support import REPOSITORY
+from tests.trial import read_service_urls
 
 if "PODS_KUBECONFIG" not in os.environ:
     collect_ignore_glob = ["test_*.py"]
@@ -85,6 +86,9 @@ def _zip_fakes() -> str:
 def fakes(credentials: dict[str, str]) -> None:
     """Start programs.py behind the addresses of Substrate and OpenAI. Its Pod is also a client."""
     create_namespace("ate-system")
+    # The gateway reads Secrets and Services.
+    shell("kubectl create clusterrolebinding fakes --clusterrole edit --serviceaccount ate-system:default")
+    tools, model = read_service_urls()
     pod = restricted_pod(
         "fakes",
         {"/tls": {"secret": {"secretName": "tls"}}, "/source": {"configMap": {"name": "source"}}},
@@ -93,11 +97,13 @@ def fakes(credentials: dict[str, str]) -> None:
         env=[
             {"name": "SSL_CERT_FILE", "value": "/tls/ca.crt"},
             {"name": "PYTHONPATH", "value": "/source/tests.zip"},
+            {"name": "KAGENT_TOOLS_URL", "value": tools.geturl()},
+            {"name": "GATEWAY_PORTS", "value": f"{tools.port} {model.port}"},
         ],
         startupProbe={"tcpSocket": {"port": 443}, "periodSeconds": 1, "failureThreshold": 180},
     )
     pod["spec"]["hostAliases"] = [
-        {"ip": "127.0.0.1", "hostnames": ["api.openai.com"]},
+        {"ip": "127.0.0.1", "hostnames": ["api.openai.com", tools.hostname, model.hostname]},
         {"ip": ADDRESSES["kagent-apply.kagent"], "hostnames": ["kagent-apply.kagent"]},
     ]
     apply(

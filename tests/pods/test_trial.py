@@ -2,21 +2,25 @@
 
 from __future__ import annotations
 
+import base64
 import json
+import re
 import shutil
 from pathlib import Path
 
 import pytest
 import requests
 
+from scripts.trial_commands import read_steps, run_step
 from tests.cluster.definitions import WORKER_POOLS
 from tests.docs.markdown import code_blocks, read_page, sections
-from tests.pods.cluster import HOST_ALIASES, apply, core_object, forward_port, shell
+from tests.pods.cluster import HOST_ALIASES, apply, core_object, forward_port, get, shell
 from tests.polling import wait_until
 from tests.render.artifacts.oci.documents import RUNTIME_LABELS, Library
 from tests.render.artifacts.oci.registry import RegistryServer, serving_registry
 from tests.render.team import edit
 from tests.support import REPOSITORY
+from tests.trial import FORK, TALK
 
 _DEPLOYMENT = "deployment/kagent-apply -n agent-team"
 
@@ -27,11 +31,13 @@ def _commands(title: str, level: int = 2) -> list[str]:
     return [block.text for block in code_blocks(section, "sh")]
 
 
-def _listening_hosts() -> set[str]:
-    """Return the addresses on which the Pod listens, in the notation of /proc/net/tcp."""
+def _exposed_ports() -> set[int]:
+    """Return the ports on which the Pod listens at any address other than 127.0.0.1."""
     table = shell(f"kubectl exec {_DEPLOYMENT} -- sh -c 'cat /proc/net/tcp*'")
     rows = [line.split() for line in table.splitlines()]
-    return {row[1].partition(":")[0] for row in rows if row[3] == "0A"}
+    listeners = [row[1].split(":") for row in rows if row[3] == "0A"]
+    assert listeners
+    return {int(port, 16) for host, port in listeners if not host.endswith("0100007F")}
 
 
 def _redirect_openai(authority: str) -> None:
@@ -69,7 +75,7 @@ def test_guide(credentials: dict[str, str], tmp_path: Path, monkeypatch: pytest.
     with forward_port(forward):
         assert shell(talk).splitlines()[-1] == "Bearer trial-key: Hello"
     # Neither the server nor the agent's process listens on anything but 127.0.0.1.
-    assert {host[-8:] for host in _listening_hosts()} == {"0100007F"}
+    assert _exposed_ports() == set()
 
     empty_token = "env KAGENT_APPLY_TOKEN_FILE=/dev/null sh /etc/kagent-apply/settings/start.sh"
     assert "tokens.yaml" in shell(f"! kubectl exec {_DEPLOYMENT} -- {empty_token} 2>&1")
@@ -95,45 +101,84 @@ def _replace_dns_and_certificates(credentials: dict[str, str]) -> None:
     shell(f"kubectl patch {_DEPLOYMENT} --patch '{json.dumps({'spec': {'template': {'spec': pod}}})}'")
 
 
+def _start_with_substrate(directory: Path, credentials: dict[str, str]) -> None:
+    """Follow "Start the server", in a copy of the files that it needs."""
+    for name in ("kustomize", "examples", "scripts"):
+        shutil.copytree(REPOSITORY / name, directory / name, symlinks=True)
+    # The replicas of other tests would prepare the agents in this server's place.
+    shell("kubectl delete namespace agent-team kagent --ignore-not-found")
+    apply(WORKER_POOLS)
+
+    pin, deploy, wait = read_steps("Start the server")
+    with serving_registry(directory, directory / "registry") as registry:
+        for name in ("kagent-render.yaml", "python-runtime.yaml"):
+            edit(Path("examples/substrate/agents", name), "localhost:5001", registry.host)
+        digest = _push_runtime(registry)
+        run_step(pin)
+    run_step(deploy)
+    assert digest in shell("kubectl get preparedactortemplates -n agent-team --output yaml")
+    _replace_dns_and_certificates(credentials)
+    # The patch replaces the server's Pod, and the old one would never become ready.
+    shell(f"kubectl rollout status {_DEPLOYMENT}")
+    servers = "pods -n agent-team --selector app.kubernetes.io/name=kagent-apply"
+    wait_until(lambda: len(get(servers)["items"]), lambda seen: seen == 1, interval=1)
+    run_step(wait)
+
+
+def _run_job_step(title: str, status: int = 0) -> str:
+    """Run a section as the job `substrate` does, with the job's check of its output."""
+    return shell(f"python -m scripts.trial_commands '{title}'", cwd=REPOSITORY, status=status)
+
+
+def _set_model_key(encoded: str) -> None:
+    shell(
+        f"kubectl patch secret demo-model -n agent-team --patch '{json.dumps({'data': {'token': encoded}})}'"
+    )
+
+
+def _is_serving(listing: str, revision: str) -> bool:
+    return any(agent.get("serving", "").startswith(revision) for agent in json.loads(listing)["agents"])
+
+
 @pytest.mark.usefixtures("fakes")
 def test_guide_with_substrate(
     credentials: dict[str, str], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    for name in ("kustomize", "examples/substrate"):
-        shutil.copytree(REPOSITORY / name, tmp_path / name)
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("OPENAI_API_KEY", "trial-key")
-    # The replicas of other tests would prepare the agent in this server's place.
-    shell("kubectl delete namespace agent-team kagent --ignore-not-found")
-    apply(WORKER_POOLS)
-
-    _build, pin, deploy = _commands("Start the server", 3)
-    with serving_registry(tmp_path, tmp_path / "registry") as registry:
-        for name in ("kagent-render.yaml", "runtime.yaml"):
-            edit(Path("examples/substrate/agents", name), "localhost:5001", registry.host)
-        digest = _push_runtime(registry)
-        shell(pin)
-    *create, wait = deploy.splitlines()
-    shell("\n".join(create))
-    assert digest in shell("kubectl get preparedactortemplates -n agent-team --output yaml")
-    _replace_dns_and_certificates(credentials)
-    shell(wait)
-
-    # The patch has replaced the server's Pod, and the old one would never become ready.
-    wait_until(
-        lambda: len(shell("kubectl get pods -n agent-team -o name").split()),
-        lambda seen: seen == 1,
-        interval=1,
-    )
-    wait_for_pods, doctor = _commands("Test Substrate", 3)
-    shell(wait_for_pods)
-    report = shell(doctor)
+    _start_with_substrate(tmp_path, credentials)
+    report = _run_job_step("Test Substrate")
     assert "✓ worker pools" in report
     assert "✓ exercise" in report
+    _run_job_step(TALK)
+    _run_job_step(FORK)
+    assert _exposed_ports() == {8085}
+
+    # The model keeps the key that it started with, whereas the gateway reads the Secret for each request.
+    switch, list_revisions, delete = _commands("Switch to a hosted model", 3)
+    shell(delete)
+    key = get("secret demo-model -n agent-team")["data"]["token"]
+    _set_model_key(base64.b64encode(b"wrong").decode())
+    assert "the key is missing or wrong" in _run_job_step(TALK, status=1)
+    assert "refusing the agent" in shell("kubectl logs deployment/demo-model -n agent-team")
+    _set_model_key(key)
+
+    shell(delete)
+    shell("kubectl delete service kagent-apply -n agent-team")
+    assert "cannot call the Dedicated sub-agent `reviewer`" in _run_job_step(TALK, status=1)
+
+    # Applying the kustomization again also restores the Service.
+    (revision,) = re.findall(r"/incident-coordinator +(sha256:\w+)", shell(f"exec 2>&1; {switch}"))
+    wait_until(
+        lambda: shell(f"{list_revisions.strip()} --output json"),
+        lambda listing: _is_serving(listing, revision),
+        interval=1,
+    )
+    shell(delete)
     # Only the fake Substrate has this key, so the agent did not run in the server's Pod.
-    (talk,) = _commands("Talk to the sandboxed agent", 3)
-    assert shell(talk).splitlines()[-1] == "Bearer actor-key: Hello"
-    assert {host[-8:] for host in _listening_hosts()} == {"0100007F"}
+    (talk,) = _commands(TALK, 3)
+    assert shell(talk).splitlines()[-1] == "Bearer actor-key: Checkout has been timing out since 14:05."
 
     shell("kubectl delete workerpools --all -n agent-team")
+    (doctor,) = _commands("Test Substrate", 3)
     assert "✗ worker pools" in shell(f"! {doctor}")

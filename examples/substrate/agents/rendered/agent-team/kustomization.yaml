@@ -2,4 +2,6 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
-  - runtime/assistant
+  - python-runtime/incident-coordinator
+  - python-runtime/incident-researcher
+  - python-runtime/incident-reviewer

@@ -1,14 +1,14 @@
 apiVersion: render.kagent.dev/v1alpha1
 kind: PreparedActorTemplate
 metadata:
-  name: assistant-runtime-a759b65319a2
+  name: incident-researcher-python-runtime-c651af78f42d
   namespace: agent-team
   annotations:
     kustomize.toolkit.fluxcd.io/substitute: disabled
 spec:
   metadata:
     atespace: agent-team
-    name: assistant-runtime-a759b65319a2
+    name: incident-researcher-python-runtime-c651af78f42d
   workerSelector:
     matchLabels:
       kagent.dev/worker-pool-name: shared-pool
@@ -19,10 +19,10 @@ spec:
       command:
         - /opt/kagent-runtime/bin/kagent-runtime
       env:
-        - name: KAGENT_CREDENTIAL_ECBCF5121582997C
+        - name: KAGENT_CREDENTIAL_21CCB96E3650B0C1
           value: kagent-credential-injected
         - name: KAGENT_NAME
-          value: assistant-runtime
+          value: incident-researcher-python-runtime
         - name: KAGENT_NAMESPACE
           value: agent-team
         - name: PORT
@@ -42,9 +42,9 @@ spec:
         - name: GIT_SSL_CAINFO
           value: /run/kagent/egress/trust-bundle.pem
         - name: KAGENT_CONFIG_JSON
-          value: '{"model":{"type":"openai","model":"gpt-6.1-terra","base_url":"","key_variable":"KAGENT_CREDENTIAL_ECBCF5121582997C"},"description":"Answers questions about the team''s services.","instruction":"You answer questions about the team''s services.","stream":true,"name":"assistant"}'
+          value: '{"model":{"type":"openai","model":"scripted","base_url":"http://demo-model.agent-team.svc.cluster.local:8080/v1","api_format":"chatCompletions","key_variable":"KAGENT_CREDENTIAL_21CCB96E3650B0C1"},"description":"","instruction":"Investigate the available evidence.","stream":true,"name":"incident_researcher"}'
         - name: KAGENT_AGENT_CARD_JSON
-          value: '{"name":"assistant","description":"Answers questions about the team''s services.","supportedInterfaces":[{"url":"http://127.0.0.1:80","protocolBinding":"GRPC","protocolVersion":"1.0"}],"version":"v1","capabilities":{"streaming":true},"defaultInputModes":["text","image/png","image/jpeg","image/gif","image/webp","application/pdf"],"defaultOutputModes":["text"],"skills":[]}'
+          value: '{"name":"incident_researcher","description":"","supportedInterfaces":[{"url":"http://127.0.0.1:80","protocolBinding":"GRPC","protocolVersion":"1.0"}],"version":"v1","capabilities":{"streaming":true},"defaultInputModes":["text","image/png","image/jpeg","image/gif","image/webp","application/pdf"],"defaultOutputModes":["text"],"skills":[]}'
       wakeupProbe:
         httpGet:
           path: /readyz

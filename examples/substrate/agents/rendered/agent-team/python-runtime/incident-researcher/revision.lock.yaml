@@ -2,7 +2,7 @@ apiVersion: render.kagent.dev/v1alpha1
 kind: PreparedRevision
 metadata:
   namespace: agent-team
-  name: assistant-runtime
+  name: incident-researcher-python-runtime
   annotations:
     kustomize.toolkit.fluxcd.io/substitute: disabled
 spec:
@@ -11,7 +11,7 @@ spec:
   labels:
     example.com/runtime: python
   harness:
-    name: runtime
+    name: python-runtime
     apiVersion: kagent.dev/v1alpha2
     python: {}
     workload.image: localhost:5001/kagent-runtime:trial@sha256:0000000000000000000000000000000000000000000000000000000000000000
@@ -20,27 +20,27 @@ spec:
   runtime: kagent-runtime
   agents:
     /:
-      template: assistant
-      description: Answers questions about the team's services.
+      template: incident-researcher
       modelConfig.name: default-model
-      systemPrompt: You answer questions about the team's services.
+      systemPrompt: Investigate the available evidence.
   models:
     default-model:
       provider: OpenAI
-      model: gpt-6.1-terra
-      apiKeySecret: model-credentials # pragma: allowlist secret
+      model: scripted
+      apiKeySecret: demo-model # pragma: allowlist secret
       apiKeySecretKey: token # pragma: allowlist secret
+      openAI.baseUrl: http://demo-model.agent-team.svc.cluster.local:8080/v1
   sandboxes:
     /:
       reaches:
-        https://api.openai.com:443:
+        http://demo-model.agent-team.svc.cluster.local:8080:
           authorization:
             prefix: "Bearer "
-            secret: model-credentials/token # pragma: allowlist secret
-            env: KAGENT_CREDENTIAL_ECBCF5121582997C
+            secret: demo-model/token # pragma: allowlist secret
+            env: KAGENT_CREDENTIAL_21CCB96E3650B0C1
       neededBy:
-        https://api.openai.com:443: ModelConfig/default-model
+        http://demo-model.agent-team.svc.cluster.local:8080: ModelConfig/default-model
   digests:
     /:
-      actorTemplate: assistant-runtime-a759b65319a2@sha256:a5463f77a52730bd90cb0174c291c2f60c4c348d2b1fec19a3cd7de73692dea8
-  revision: sha256:de217ed97a405fbf05828494e3c5d3af2c9d5bce504629ac68a941bef4e0019c
+      actorTemplate: incident-researcher-python-runtime-c651af78f42d@sha256:d9160eee93355eeb4a65dc5365b9da751e1ce13a71ccf524a8f5d48417de8f73
+  revision: sha256:870ac4e917b60619636ecea744926417c732999c4afaf8afe6ea3cfa8e72f354

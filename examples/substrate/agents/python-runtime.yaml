@@ -2,7 +2,7 @@ apiVersion: kagent.dev/v1alpha2
 kind: Harness
 metadata:
   namespace: agent-team
-  name: runtime
+  name: python-runtime
 spec:
   python: {}
   substrate:

@@ -8,6 +8,7 @@ spec:
     spec:
       containers:
       - name: kagent-apply
+        image: kagent-apply:trial # This image cannot run agents by itself.
         volumeMounts:
         - {mountPath: /etc/kagent-apply/substrate, name: substrate, readOnly: true}
       volumes:

@@ -1,0 +1,8 @@
+# Written by kagent-render: edits are replaced.
+apiVersion: kustomize.config.k8s.io/v1beta1
+kind: Kustomization
+resources:
+  - actortemplates/_top.yaml
+  - actortemplates/reviewer.yaml
+  - revision.lock.yaml
+  - skills/code-review.yaml
