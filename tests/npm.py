@@ -1,4 +1,4 @@
-"""Install npm packages in the temporary directory, once per version of their lock file."""
+"""Install npm packages in the user's cache, once per version of their lock file."""
 
 from __future__ import annotations
 
@@ -19,6 +19,7 @@ def npm_install(source: Path, name: str) -> Path:
     """Install the packages locked in `source` and return the directory. `name` is used in errors."""
     lock = (source / "package-lock.json").read_bytes()
     target = INSTALLED / f"kagent-{source.name}-{hashlib.sha256(lock).hexdigest()[:16]}"
+    INSTALLED.mkdir(parents=True, exist_ok=True)
     with open(target.with_suffix(".lock"), "w") as lock_file:
         fcntl.flock(lock_file, fcntl.LOCK_EX)
         if not target.exists():

@@ -18,8 +18,11 @@ from scripts import upstream_crds
 
 TESTS = Path(__file__).parent
 REPOSITORY = TESTS.parent
-INSTALLED = Path(tempfile.gettempdir())
-"""Where programs are kept between runs. Read before the tests move their temporary files into memory."""
+INSTALLED = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "kagent-gitops-tests"
+"""Where programs are kept between runs, as in `oracles/build.sh`. Read before the tests move the cache.
+
+In the shared temporary directory, another user could leave a program for the tests to run.
+"""
 
 BUILD_ENVIRONMENT = dict(os.environ)
 """The environment before the tests change it, so that installers use the user's proxy and caches."""

@@ -19,7 +19,7 @@ def mermaid_library() -> str:
     """Return Mermaid's source, downloading it with npm once and verifying its checksum."""
     npm = find_program("npm")
     directory = INSTALLED / f"kagent-mermaid-{MERMAID}"
-    directory.mkdir(exist_ok=True)
+    directory.mkdir(parents=True, exist_ok=True)
     package = directory / f"mermaid-{MERMAID}.tgz"
     with open(directory / "lock", "w") as lock_file:
         fcntl.flock(lock_file, fcntl.LOCK_EX)
