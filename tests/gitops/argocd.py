@@ -6,9 +6,12 @@ put it first on PATH.
 
 from __future__ import annotations
 
+import json
 import os
 import subprocess
 import sys
+from collections.abc import Iterator
+from contextlib import closing
 from pathlib import Path
 from typing import Any
 
@@ -88,10 +91,40 @@ class ArgoCD:
         self.refresh()
         self.cluster.wait_for(self.read, lambda found: _is_synced(found, commit, health))
 
+    def list_applied(self, since: Object) -> set[str]:
+        """Return the names of the objects that Argo CD has applied or pruned since an earlier `read`.
+
+        The Application shows only its last operation, which may have done nothing. Argo CD updates its cache
+        of the cluster in batches, so just after a sync it can still miss the new objects. Self-healing then
+        starts a second sync, which finds nothing to apply and replaces the result of the first.
+        """
+        earlier = since["status"].get("operationState")
+        names: set[str] = set()
+        for application in self._replay(since):
+            operation = application["status"].get("operationState", {})
+            if operation != earlier:
+                resources = operation.get("syncResult", {}).get("resources", ())
+                names.update(resource["name"] for resource in resources)
+        return names
+
     def await_refusal(self) -> str:
         """Wait until Argo CD cannot generate the manifests of the last commit, and return its message."""
         self.refresh()
         return _comparison_error(self.cluster.wait_for(self.read, _comparison_error))
+
+    def _replay(self, since: Object) -> Iterator[Object]:
+        """Yield each version of the Application after `since`, up to the current one."""
+        name, version = since["metadata"]["name"], since["metadata"]["resourceVersion"]
+        current = self.read()["metadata"]["resourceVersion"]
+        query = {"watch": "true", "fieldSelector": f"metadata.name={name}", "resourceVersion": version}
+        watch = self.cluster.pool.request("GET", _APPLICATIONS, fields=query, preload_content=False)
+        with closing(watch):
+            events = iter(watch)
+            while version != current:
+                event = json.loads(next(events))
+                assert event["type"] == "MODIFIED", event
+                version = event["object"]["metadata"]["resourceVersion"]
+                yield event["object"]
 
     def _install(self) -> None:
         for name in ("application", "applicationset", "appproject"):
@@ -137,6 +170,8 @@ class ArgoCD:
             "HOME": directory,
             "TMPDIR": directory,
             "ARGOCD_PLUGINSOCKFILEPATH": directory,
+            # The default is a fixed path in /tmp, where another user's socket would stop the repo server.
+            "ARGOCD_ASK_PASS_SOCK": f"{directory}/ask-pass",
             # This makes `https://kubernetes.default.svc` mean the cluster of KUBECONFIG.
             "ARGOCD_FAKE_IN_CLUSTER": "true",
             "ARGOCD_GPG_ENABLED": "false",

@@ -100,14 +100,14 @@ def test_split_keeps_every_agent_and_later_prunes_the_last_ones(argocd: ArgoCD, 
         argocd.sync("Progressing")
     assert list_agents(argocd) == before
 
+    yard = argocd.read()
     write_fleet_team(tmp_path / "agents", "yard", ["welder", "painter"])
     # Reverting a namespace's first commit deletes its output directory too, as here for `quay`.
     for directory in ("port", "quay", "rendered/quay"):
         shutil.rmtree(tmp_path / "agents" / directory)
     render_and_commit(tmp_path, "--offline")
     argocd.sync("Progressing")
-    applied = argocd.read()["status"]["operationState"]["syncResult"]["resources"]
-    assert {resource["name"].partition("-")[0] for resource in applied} == {"painter"}
+    assert {name.partition("-")[0] for name in argocd.list_applied(since=yard)} == {"painter"}
     argocd.select("agents-port")
     argocd.sync()
     argocd.await_generated("agents-port", "agents-yard")
