@@ -73,7 +73,7 @@ jobs:
       with:
         go-version: "1.26"
         cache-dependency-path: tests/oracles/*/go.sum
-    # The tests of a full disk mount a small file system in a user namespace, which Ubuntu denies by default.
+    # The tests of images, of Argo CD and of a full disk need user namespaces, which Ubuntu denies by default.
     - run: sudo sysctl --write kernel.apparmor_restrict_unprivileged_userns=0
     - run: .ci/install
     - run: make upstream-crds

@@ -25,6 +25,7 @@ jobs:
       with:
         go-version: "1.26"
         cache-dependency-path: tests/oracles/*/go.sum
+    - run: sudo sysctl --write kernel.apparmor_restrict_unprivileged_userns=0 # as in ci.yml
     - run: .ci/install
     - run: make upstream-crds mutate PYTHON=python
     - name: Show the survivors
