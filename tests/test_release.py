@@ -36,6 +36,7 @@ def test_metadata_suits_the_publishing_action(dist: Path) -> None:
     for text in texts:
         assert email.message_from_bytes(text)["Metadata-Version"] == "2.4"  # the newest that Twine 6 accepts
         assert not re.search(rb"\]\((?!https://)", text), "a relative link breaks on a package index"
+        assert re.search(rb"\nProject-URL: Repository, https://github\.com/[\w-]+/kagent-gitops\n", text)
 
 
 def test_source_distribution_has_the_manifests(dist: Path) -> None:
@@ -50,7 +51,9 @@ def test_wheel_has_every_package_and_no_placeholder_link(dist: Path) -> None:
     with zipfile.ZipFile(next(dist.glob("*.whl"))) as wheel:
         packages = {name.partition("/")[0] for name in wheel.namelist() if name.endswith(".py")}
         assert packages == {path.parent.name for path in REPOSITORY.glob("kagent_*/__init__.py")}
-        assert [name for name in wheel.namelist() if b"OWNER/kagent" in wheel.read(name)] == []
+        # The first release step fills in the metadata's link, but changes no file in a package.
+        files = [name for name in wheel.namelist() if not name.endswith(".dist-info/METADATA")]
+        assert [name for name in files if b"OWNER/kagent" in wheel.read(name)] == []
 
 
 def test_runtime_stays_on_the_base_that_survives_a_restore_on_arm() -> None:

@@ -25,6 +25,8 @@ jobs:
     - run: pip install --require-hashes --requirement images/render/requirements.lock
     - name: Check that the tag matches the package version
       run: test "v$(hatchling version)" = "$GITHUB_REF_NAME"
+    - name: Check that the package's link has no placeholder
+      run: if grep --word-regexp OWNER pyproject.toml; then exit 1; fi
     - run: hatchling build
     - uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
       with:
