@@ -67,10 +67,12 @@ def s3_server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[S3Server]:
     """Start SeaweedFS on free ports."""
     program = _find_weed()
     ports = {role: free_port() for role in ("master", "volume", "filer", "s3", "admin")}
+    grpc_ports = {role: free_port() for role in ports}
     flags = [f"-{role}.port={port}" for role, port in ports.items()]
-    flags += [f"-{role}.port.grpc={free_port()}" for role in ports]
+    flags += [f"-{role}.port.grpc={port}" for role, port in grpc_ports.items()]
     directory = tmp_path_factory.mktemp("s3")
     environment = {**os.environ, "AWS_ACCESS_KEY_ID": ACCESS_KEY, "AWS_SECRET_ACCESS_KEY": SECRET_KEY}
+    environment["TMPDIR"] = str(directory)  # for its log files
     command = [
         program,
         "mini",
@@ -90,6 +92,11 @@ def s3_server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[S3Server]:
     finally:
         process.kill()  # a graceful shutdown takes over ten seconds
         process.wait()
+        # No option moves all of these sockets, and another user's server could not replace them.
+        for role in ports:
+            for name in (f"{role}-{ports[role]}", f"{role}-grpc-{grpc_ports[role]}"):
+                with suppress(FileNotFoundError, PermissionError):
+                    Path(f"/tmp/seaweedfs-{name}.sock").unlink()
 
 
 def _find_weed() -> str:
