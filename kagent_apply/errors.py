@@ -61,5 +61,5 @@ def missing_extra_error(module: str, extra: str) -> ConfigError:
     """Build the error for a command that needs a library from an extra that is not installed."""
     return ConfigError(
         f"this command requires `{module}`, which is part of the `{extra}` extra",
-        f"install 'kagent-gitops[{extra}]' with uv or pip, or '.[{extra}]' if you install from a clone",
+        f"with uv or pip, install '.[{extra}]' if you use a clone, or else 'kagent-gitops[{extra}]'",
     )
