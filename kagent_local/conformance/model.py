@@ -168,7 +168,7 @@ class _Handler(BaseHTTPRequestHandler):
 
     def do_POST(self) -> None:
         with contextlib.suppress(ConnectionError, json.JSONDecodeError):  # the client was canceled or killed
-            body = json.loads(self.rfile.read(int(self.headers.get("Content-Length", 0))))
+            body = json.loads(self._read_body())
             request = ModelRequest(
                 self.path, {key.lower(): value for key, value in self.headers.items()}, body, self._is_open
             )
@@ -180,6 +180,17 @@ class _Handler(BaseHTTPRequestHandler):
                 self.wfile.write(reply.body.encode() if isinstance(reply.body, str) else reply.body)
             else:
                 self._stream([reply] if isinstance(reply, str | Call) else reply)
+
+    def _read_body(self) -> bytes:
+        """Read the request's body. SDKs send its length, but a gateway may pass it on in chunks."""
+        if self.headers.get("Transfer-Encoding") != "chunked":
+            return self.rfile.read(int(self.headers.get("Content-Length", 0)))
+        body = b""
+        while size := int(self.rfile.readline() or b"0", 16):
+            body += self.rfile.read(size)
+            self.rfile.readline()
+        self.rfile.readline()
+        return body
 
     def _is_open(self) -> bool:
         """Peek at the socket. A closed connection reads as empty, whereas an open, idle one would block."""

@@ -115,6 +115,12 @@ def test_model_answers_only_with_its_key(
     assert "s3cret" not in response.text + capsys.readouterr().out
 
 
+def test_model_reads_a_request_that_a_gateway_passes_on_in_chunks() -> None:
+    chunks = [b'{"messages": [{"role": "user",', b' "content": "Hello"}]}']
+    with scripted_model() as model:
+        assert "You said: Hello" in requests.post(model.url, data=iter(chunks)).text
+
+
 @pytest.mark.parametrize("name", ["incident-coordinator.yaml", "specialists.yaml"])
 def test_agents_are_those_of_the_tutorial(name: str) -> None:
     assert (PROJECT / name).read_text() == read_page(f"examples/incident/agents/{name}")

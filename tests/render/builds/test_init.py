@@ -189,6 +189,13 @@ def test_excludes_a_sample_and_says_so(repo: Repository, text: str) -> None:
     assert "name: clerk" in repo.render()
 
 
+def test_excludes_the_other_files_of_a_sample_but_not_a_mistyped_one(repo: Repository) -> None:
+    harness = sample("name: runtime, namespace: <team>", "Harness")
+    repo.write({"base/agents.yaml": OLD_AGENTS, "docs/agent.yaml": SAMPLE, "docs/harness.yaml": harness})
+    repo.write({"base/harness.yaml": sample("name: runtime, namespace: Shop", "Harness")})
+    assert init(repo)["sources"] == ["!docs/agent.yaml", "!docs/harness.yaml"]
+
+
 def test_excludes_a_sample_that_is_the_only_agent(repo: Repository) -> None:
     repo.write({"docs/setup.yaml": SAMPLE})
     assert init(repo, "docs")["sources"] == ["!setup.yaml"]
