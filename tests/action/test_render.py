@@ -172,7 +172,7 @@ def test_bad_request_pushes_nothing(github: GitHub, bad_merge: str) -> None:
         ({"branch": "main"}, "Enter either"),
         ({"revert": bad_merge, "branch": "topic"}, "Enter either"),
     ):
-        result = dispatch(github, **inputs)
+        result = dispatch(github, attempt=1, **inputs)
         assert result.returncode != 0
         assert f"::error::{error}" in result.stdout
     assert git(github.path, "for-each-ref") == branches

@@ -10,6 +10,7 @@ from pathlib import Path
 
 import pytest
 import requests
+import yaml
 
 from scripts.trial_commands import read_steps, run_step
 from tests.cluster.definitions import WORKER_POOLS
@@ -94,11 +95,18 @@ def _push_runtime(registry: RegistryServer) -> str:
 
 
 def _replace_dns_and_certificates(credentials: dict[str, str]) -> None:
-    """Give the Pod what a real cluster and a real Substrate would provide."""
-    apply(core_object("Secret", "agent-team", "substrate", stringData=credentials))
-    volume = {"name": "substrate", "projected": {"sources": [{"secret": {"name": "substrate"}}]}}
-    pod = {"hostAliases": HOST_ALIASES, "volumes": [volume]}
-    shell(f"kubectl patch {_DEPLOYMENT} --patch '{json.dumps({'spec': {'template': {'spec': pod}}})}'")
+    """Edit the copy of the example, to give its Pod what a real cluster and Substrate would provide."""
+    apply(
+        {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "agent-team"}},
+        core_object("Secret", "agent-team", "substrate", stringData=credentials),
+    )
+    path = Path("examples/substrate/deployment.yaml")
+    patch = yaml.safe_load(path.read_text())
+    pod = patch["spec"]["template"]["spec"]
+    pod["hostAliases"] = HOST_ALIASES
+    (volume,) = pod["volumes"]
+    volume["projected"]["sources"] = [{"secret": {"name": "substrate"}}]
+    path.write_text(yaml.safe_dump(patch))
 
 
 def _start_with_substrate(directory: Path, credentials: dict[str, str]) -> None:
@@ -115,14 +123,10 @@ def _start_with_substrate(directory: Path, credentials: dict[str, str]) -> None:
             edit(Path("examples/substrate/agents", name), "localhost:5001", registry.host)
         digest = _push_runtime(registry)
         run_step(pin)
-    run_step(deploy)
-    assert digest in shell("kubectl get preparedactortemplates -n agent-team --output yaml")
     _replace_dns_and_certificates(credentials)
-    # The patch replaces the server's Pod, and the old one would never become ready.
-    shell(f"kubectl rollout status {_DEPLOYMENT}")
-    servers = "pods -n agent-team --selector app.kubernetes.io/name=kagent-apply"
-    wait_until(lambda: len(get(servers)["items"]), lambda seen: seen == 1, interval=1)
+    run_step(deploy)
     run_step(wait)
+    assert digest in shell("kubectl get preparedactortemplates -n agent-team --output yaml")
 
 
 def _run_job_step(title: str, status: int = 0) -> str:

@@ -92,7 +92,7 @@ def plugin(shop: Shop, text: str) -> None:
     shop.inline["plugins"] = [{"source": {"path": "desk"}, "skills": ["refunds"]}]
 
 
-PLACES = {
+PLACES: dict[Callable[[Shop, str], None], tuple[str, str]] = {
     inline: ("Agent-clerk.yaml", "spec.template.inline.systemPrompt"),
     sub_agent: ("AgentTemplate-aide.yaml", "spec.systemPrompt"),
     config_map: ("ConfigMap-texts.yaml", "data.prompt"),
