@@ -105,8 +105,8 @@ ENVIRONMENT = {
         "CrossNamespaceReference",
     ),
     "valueFrom instead of credentialRef": _env(
-        "spec.env[0]", "name: MODE",
-        "  - name: MODE\n    valueFrom: {secretKeyRef: {name: settings, key: mode}}\n",
+        "spec.env[0].valueFrom", "valueFrom:",
+        "  - name: MODE\n    valueFrom: {secretKeyRef: {name: settings, key: mode}}\n", "UnknownField",
     ),
     "a variable that every runtime sets": _env(
         "spec.env[0].name", "name: PORT", "  - name: PORT\n    value: '8080'\n", "ReservedEnvName"
