@@ -1,8 +1,9 @@
 #!/bin/sh
-# Install the packages of a lock, and this project, into .venv. The Makefile runs this in the repository's root.
-# Usage: install.sh LOCK [PYTHON]
+# Install the packages of a lock, and this project, into the virtual environment VENV.
+# The Makefile runs this in the repository's root.
+# Usage: install.sh VENV LOCK [PYTHON]
 set -eu
-lock=$1 chosen=${2:-}
+venv=$1 lock=$2 chosen=${3:-}
 
 fail() {
   printf 'error: %s\nhint: %s\n' "$1" "$2" >&2
@@ -41,17 +42,17 @@ else
   python=$(find_python python3.11 python3.12 python3.13 python3.14 python3.15 python3)
 fi
 
-echo "Installing dependencies into .venv"
+echo "Installing dependencies into $venv"
 # An installation that did not finish may have left half a package, and `venv` never replaces an interpreter.
-if [ -e .venv/.installing ] || ! is_supported .venv/bin/python; then
-  rm -rf .venv
+if [ -e "$venv/.installing" ] || ! is_supported "$venv/bin/python"; then
+  rm -rf "$venv"
 fi
-mkdir -p .venv
-touch .venv/.installing
-[ -e .venv/bin/pip ] || "$python" -m venv .venv
+mkdir -p "$venv"
+touch "$venv/.installing"
+[ -e "$venv/bin/pip" ] || "$python" -m venv "$venv"
 
-sed -n '/^uv==/,/[^\]$/p' requirements.lock >.venv/uv.lock
-.venv/bin/python -m pip install --quiet --no-user --disable-pip-version-check --require-hashes --requirement .venv/uv.lock
-.venv/bin/uv pip install --quiet --python .venv --no-deps --require-hashes --requirement "$lock"
-.venv/bin/uv pip install --quiet --python .venv --no-deps --no-build-isolation --editable .
-rm .venv/.installing
+sed -n '/^uv==/,/[^\]$/p' requirements.lock >"$venv/uv.lock"
+"$venv/bin/python" -m pip install --quiet --no-user --disable-pip-version-check --require-hashes --requirement "$venv/uv.lock"
+"$venv/bin/uv" pip install --quiet --python "$venv" --no-deps --require-hashes --requirement "$lock"
+"$venv/bin/uv" pip install --quiet --python "$venv" --no-deps --no-build-isolation --editable .
+rm "$venv/.installing"

@@ -1,4 +1,4 @@
-"""Run the real kube-apiserver and etcd on loopback. Both are packaged by conda-forge."""
+"""Run the real kube-apiserver and etcd on loopback. `oracles/etcd` says why we build the latter."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ import urllib3
 
 from tests.polling import wait_until
 from tests.ports import free_port
-from tests.support import find_program
+from tests.support import find_program, go_program
 
 
 @dataclass(frozen=True)
@@ -40,7 +40,7 @@ class ControlPlane:
 
     def __init__(self, *flags: str) -> None:
         self._flags = flags
-        etcd, self._program = find_program("etcd"), find_program("kube-apiserver")
+        etcd, self._program = str(go_program("etcd")), find_program("kube-apiserver")
         self._cleanup = contextlib.ExitStack()
         self.directory = Path(self._cleanup.enter_context(tempfile.TemporaryDirectory(prefix="apiserver-")))
         self.port, self._etcd_url = free_port(), f"http://127.0.0.1:{free_port()}"

@@ -28,13 +28,34 @@ jobs:
         python-version: "3.11"
     - run: make lint docs
 
+  # Follows the README as a new user would, with the oldest Python that we support: Debian 12's own 3.11.2.
+  debian:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    container:
+      image: debian:12 # zizmor: ignore[unpinned-images] Users have the release's latest updates too.
+      options: --init # Without an init process, the programs that the tests kill would remain as zombies.
+    steps:
+    - name: Install what the README asks for
+      run: apt-get update && apt-get install --yes python3 python3-venv git make
+    - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+      with:
+        persist-credentials: false
+    - name: Give a clone to an ordinary user
+      run: |
+        useradd --create-home user
+        cp -R . ~user/clone
+        chown -R user: ~user/clone
+    - name: Run the README's commands
+      run: su --login user --command 'cd clone && make demo && make test'
+
   unit:
     runs-on: ubuntu-24.04
     timeout-minutes: 30
     strategy:
       fail-fast: false
       matrix:
-        python: ["3.11", "3.13", "3.15"] # The images have 3.13.
+        python: ["3.13", "3.15"] # The images have 3.13.
     steps:
     - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
       with:
@@ -68,7 +89,7 @@ jobs:
         persist-credentials: false
     - uses: actions/setup-python@5fda3b95a4ea91299a34e894583c3862153e4b97 # v7.0.0
       with:
-        python-version: "3.11"
+        python-version: "3.13" # as in the images
     - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
       with:
         go-version: "1.26"

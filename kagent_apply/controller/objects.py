@@ -27,8 +27,8 @@ _MAX_STRUCTURE_BYTES: Final = 300_000
 _STATUS_DEPTH: Final = 8
 _USED_METADATA: Final = ("namespace", "name", "uid", "generation", "resourceVersion", "deletionTimestamp")
 
-_STRING: Final = re.compile(rb'"[^"\\]*+(?:\\.[^"\\]*+)*+"')
-_UP_TO_BRACKET: Final = re.compile(rb'(?:[^"\[\]{}]++|%b)*+([\[\]{}])' % _STRING.pattern)
+_STRING: Final = re.compile(rb'"[^"\\]*+(?>\\.[^"\\]*+)*+"')
+_UP_TO_BRACKET: Final = re.compile(rb'(?>[^"\[\]{}]++|%b)*+([\[\]{}])' % _STRING.pattern)
 """Matches JSON up to the next bracket that is not in a string, such as all of `"a]": 1, "b": [`."""
 
 

@@ -1,4 +1,4 @@
-"""Check the bodies of HTTP responses while an SDK reads them.
+"""Verify servers' certificates, and check the bodies of HTTP responses while an SDK reads them.
 
 The SDKs for models and MCP read responses themselves, but they accept an HTTP client. A client with a
 `CheckedTransport` passes each body through a function of ours, chunk by chunk. That function can stop a
@@ -7,12 +7,25 @@ response, for example one that is too large, before the SDK has all of it in mem
 
 from __future__ import annotations
 
+import ssl
 from collections.abc import AsyncIterator, Callable
 
 import httpx2
 
 BodyReader = Callable[[httpx2.Response], AsyncIterator[bytes]]
 """Yields a response's decompressed body, and raises an error if the body is not acceptable."""
+
+
+def create_tls_context(*, verify: bool = True, trust_env: bool = True) -> ssl.SSLContext:
+    """Create a client context that accepts the same kinds of CA as curl does, on every version of Python.
+
+    It trusts the system's CAs or, with `trust_env`, those that `SSL_CERT_FILE` or `SSL_CERT_DIR` names.
+    `kagent_render.common.net` has the same rule for the other packages, and explains the flags.
+    """
+    context = httpx2.create_ssl_context(verify=verify, trust_env=trust_env)
+    context.verify_flags &= ~ssl.VERIFY_X509_STRICT
+    context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
+    return context
 
 
 class CheckedTransport(httpx2.AsyncBaseTransport):

@@ -1,18 +1,23 @@
-"""A process that wakes from memory never restarts, so it must pick up a new CA by itself."""
+"""Test which CAs the runtime accepts. A process that wakes from memory must pick up a new one by itself."""
 
 from __future__ import annotations
 
+import asyncio
 import json
 import ssl
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 from pathlib import Path
 
 import grpc
+import httpx2
 import pytest
 import trustme
 from opentelemetry.sdk.trace.export import SpanExportResult
 
 from kagent_runtime.common.span_exporter import RenewingExporter
+from kagent_runtime.models.sdk.relay import Relay
+from tests.authorities import ACCEPTED, KINDS, sends_request, serving_https, write_certificates
 from tests.runtime.actors import running
 from tests.runtime.loopback import tunnel_proxy
 from tests.servers import serving
@@ -50,6 +55,38 @@ def test_untrusted_certificate_is_reported_until_the_bundle_has_its_ca(provider:
             assert "SSL_CERT_FILE" in failure.hint
             authority.cert_pem.write_to_path(bundle)
             assert actor.ask().failure.reason == "MODEL_AUTHENTICATION_FAILED"
+
+
+@pytest.mark.parametrize("kind", KINDS)
+def test_model_and_mcp_server_may_have_the_cas_that_curl_accepts(kind: str, tmp_path: Path) -> None:
+    files = write_certificates(kind, tmp_path)
+    with serving_https(files) as server:
+        url = f"https://localhost:{server.server_port}"
+        config = {
+            "name": "main",
+            "model": {"type": "openai", "model": "m", "base_url": f"{url}/v1"},
+            "http_tools": [{"params": {"url": f"{url}/mcp"}}],
+        }
+        env = {"KAGENT_CONFIG_JSON": json.dumps(config), "SSL_CERT_FILE": str(files.ca)}
+        with running(env, tmp_path / "data") as actor:
+            actor.ask()
+    expected = {"mcp", "v1"} if kind in ACCEPTED else set()
+    assert {request.path.split("/")[1] for request in server.requests} == expected
+
+
+@pytest.mark.parametrize("kind", KINDS)
+def test_relay_of_codex_accepts_the_same_cas(
+    kind: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async def relay_request(url: str, ca: Path) -> None:
+        monkeypatch.setenv("SSL_CERT_FILE", str(ca))
+        async with Relay(url).listen() as local_url, httpx2.AsyncClient(timeout=60) as codex:
+            with suppress(httpx2.RemoteProtocolError):  # The relay hangs up if it cannot reach the provider.
+                await codex.post(f"{local_url}/responses", json={})
+
+    assert sends_request(kind, tmp_path, lambda url, ca: asyncio.run(relay_request(url, ca))) == (
+        kind in ACCEPTED
+    )
 
 
 def test_spans_are_exported_again_after_a_rotation(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -39,8 +39,8 @@ _NUMBER: Final = re.compile(
     re.VERBOSE | re.IGNORECASE | re.ASCII,
 )
 _QUOTED: Final = {
-    '"': (re.compile(r'"(?:\\.|[^"\\\n])*+"'), "a string is not closed on its line"),
-    "'": (re.compile(r"'(?:\\.|[^'\\\n])*+'"), "a character constant is not closed on its line"),
+    '"': (re.compile(r'"(?>\\.|[^"\\\n])*+"'), "a string is not closed on its line"),
+    "'": (re.compile(r"'(?>\\.|[^'\\\n])*+'"), "a character constant is not closed on its line"),
     "`": (re.compile(r"`[^`]*`"), "a raw string is not closed"),
 }
 """The pattern of a literal and the error if it does not match, by its opening quote."""

@@ -26,6 +26,8 @@ from urllib.parse import urlsplit
 import h11
 import httpx2
 
+from kagent_runtime.common.transport import create_tls_context
+
 HOST: Final = "127.0.0.1"
 
 _READ_BYTES: Final = 1 << 16
@@ -62,7 +64,7 @@ class Relay:
     async def listen(self) -> AsyncIterator[str]:
         """Serve until the block ends. Yield the base URL that Codex must call."""
         # For Codex, SSL_CERT_FILE adds to the system's certificates. For httpx2, it would replace them.
-        trust = httpx2.create_ssl_context(trust_env=False)
+        trust = create_tls_context(trust_env=False)
         trust.set_default_verify_paths()
         async with httpx2.AsyncClient(verify=trust, timeout=_TIMEOUT) as provider:
 

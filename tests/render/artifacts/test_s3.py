@@ -237,6 +237,12 @@ def test_trusts_aws_ca_bundle(
         assert S3Fetcher().fetch(origin_at(server), [""], FetchContext(timeouts=QUICK)).files
 
 
+def test_missing_aws_ca_bundle_is_named(credentials: pytest.MonkeyPatch, tmp_path: Path) -> None:
+    credentials.setenv("AWS_CA_BUNDLE", str(tmp_path / "none.pem"))
+    with pytest.raises(ArtifactError, match="`AWS_CA_BUNDLE`"):
+        S3Fetcher().fetch(S3Source("bucket", "a.zip", "v1", "https://127.0.0.1:1"), [""], FetchContext())
+
+
 @pytest.mark.parametrize("variable", ["SSL_CERT_FILE", "REQUESTS_CA_BUNDLE", "CURL_CA_BUNDLE"])
 def test_trusts_the_same_cas_as_registries(
     credentials: pytest.MonkeyPatch, tmp_path: Path, variable: str

@@ -240,3 +240,23 @@ def test_changing_metadata_is_reported(repo: Repository, value: str) -> None:
     label = "  labels:\n    roll: a{{ " + value + " }}\n"
     repo.write({TEMPLATE: AGENTS.replace("  name: clerk\n", f"  name: clerk\n{label}")})
     assert repo.findings() == [("BuildUnsupported", TEMPLATE)]
+
+
+def test_stale_lock_mentions_the_version_of_helm_only_if_helm_built_its_cause(repo: Repository) -> None:
+    plain = AGENTS.replace("gpt-5-mini", "small")
+    entries = [
+        {"helm": {"chart": "chart", "values": ["prod.yaml"], "namespace": "prod"}},
+        {"kustomize": "shop"},
+    ]
+    repo.write({"kagent-render.yaml": config(entrypoints=entries), "shop/agents.yaml": plain})
+    repo.write({"shop/kustomization.yaml": {"namespace": "shop", "resources": ["agents.yaml"]}})
+    repo.render()
+    repo.write({"prod.yaml": "model: larger", "shop/agents.yaml": plain.replace("small", "smaller")})
+    errors = repo.run("check").errors
+    mentions = {(error["source"]["path"], "version of Helm" in error["hint"]) for error in errors}
+    assert mentions == {(TEMPLATE, True), ("shop/agents.yaml", False)}
+
+
+def test_chart_is_built_if_python_lacks_prlimit(repo: Repository, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.delattr("resource.prlimit", raising=False)
+    assert "large-prod" in repo.render()

@@ -35,7 +35,7 @@ _FLUX_IGNORED_BY_DEFAULT: Final = """
 _CLASS_CHARACTER: Final = r"(?:\\.|[^\\\]-])"
 _RANGE: Final = re.compile(rf"({_CLASS_CHARACTER})(?:-({_CLASS_CHARACTER}))?")
 """Matches `a` or `a-z` inside square brackets."""
-_GLOB_TOKEN: Final = re.compile(rf"\[(?P<negated>\^?+)(?P<ranges>(?:{_RANGE.pattern})++)\]|\\.|.")
+_GLOB_TOKEN: Final = re.compile(rf"\[(?P<negated>\^?+)(?P<ranges>(?>{_RANGE.pattern})++)\]|\\.|.")
 """Matches a class such as `[^a-z]`, an escaped character, or any other character."""
 _NOTHING: Final = "(?!)"
 

@@ -29,7 +29,7 @@ MARKER_PREFIX: Final = "kagent-unresolved-"
 _MARKER: Final = re.compile(rf"{MARKER_PREFIX}((?:[0-9a-f]{{2}})+)x(\w*)-([0-9a-f]*)x")
 _OPT_OUT: Final = "kustomize.toolkit.fluxcd.io/substitute"
 # Matches `$$`, which is an escaped dollar sign, or an expression such as `${A}` or `${A:=${B}}`.
-_EXPRESSION: Final = re.compile(r"\$\$|\$\{((?:\$\{[^}]*+\}|[^}])*+)(\}?)")
+_EXPRESSION: Final = re.compile(r"\$\$|\$\{((?>\$\{[^}]*+\}|[^}])*+)(\}?)")
 # The next patterns match the operator that follows the name in an expression.
 _DEFAULT: Final = re.compile(r"(?::=|:-|=)(.*)", re.DOTALL)  # ${A:=small}
 _SUBSTRING: Final = re.compile(r":(?P<start>\d{1,9})(?::(?P<length>\d{1,9}))?")  # ${A:0:7}

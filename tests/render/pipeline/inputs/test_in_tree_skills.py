@@ -3,9 +3,14 @@
 from __future__ import annotations
 
 import io
+import os
 import shutil
 import zipfile
+from collections.abc import Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass
 from pathlib import Path
+from typing import Any
 
 import pytest
 
@@ -168,3 +173,57 @@ def test_inline_template_does_not_hide_its_namesake(tmp_path: Path) -> None:
     report = Project.open(tmp_path).check()
     assert not choose_template(report, "shop/clerk").is_inline
     assert choose_template(report, "shop/Agent/clerk").is_inline
+
+
+@pytest.mark.parametrize(
+    ("in_git", "on_disk"),
+    [("notes.md", "Notes.md"), ("\u00dcbergabe.md", "U\u0308bergabe.md"), ("docs", "Docs"), ("link", "Link")],
+    ids=["case", "Unicode form", "directory", "link"],
+)
+def test_file_keeps_the_name_that_git_has(
+    root: Path, monkeypatch: pytest.MonkeyPatch, in_git: str, on_disk: str
+) -> None:
+    skill = (root / SKILL).parent
+    (skill / "docs").mkdir()
+    for name in ("notes.md", "\u00dcbergabe.md", "docs/more.md"):
+        (skill / name).write_text("List what is broken.\n")
+    (skill / "link").symlink_to("notes.md")
+    _render_and_commit(root)
+
+    # As on macOS, the directory lists another spelling than Git has, and Git's spelling still opens the file.
+    scan = os.scandir
+
+    @contextmanager
+    def scan_with_other_spelling(path: str) -> Iterator[list[Any]]:
+        with scan(path) as entries:
+            found: list[Any] = list(entries)
+        for index, entry in enumerate(found):
+            if entry.path == str(skill / in_git):
+                found[index] = _RespelledEntry(entry, on_disk)
+        yield found
+
+    with monkeypatch.context() as patch:
+        patch.setattr(os, "scandir", scan_with_other_spelling)
+        assert _errors(root, "check", "--frozen") == []
+
+
+@dataclass
+class _RespelledEntry:
+    entry: os.DirEntry[str]
+    name: str
+
+    def __getattr__(self, attribute: str) -> Any:
+        return getattr(self.entry, attribute)
+
+    def __fspath__(self) -> str:
+        return self.entry.path
+
+
+def test_deleted_file_and_nested_repository_are_not_in_the_skill(root: Path) -> None:
+    skill = (root / SKILL).parent
+    (skill / "notes.md").write_text("Old.\n")
+    git(root, "add", "-A")
+    (skill / "notes.md").unlink()
+    git(skill, "init", "-q", "clone")
+    (skill / "clone/private.md").write_text("Private.\n")
+    assert _errors(root, "check", "--frozen") == []
