@@ -163,6 +163,7 @@ def main() -> int:
     for module in MODULES:
         if not options.paths or module.startswith(tuple(options.paths)):
             summary.append(_check_module(module, only_survivors=options.survivors, workers=options.workers))
+            print(summary[-1], flush=True)  # A run that is interrupted would otherwise show no results.
     print("\n".join(summary))
     return 1 if any(line.startswith("FAILED") for line in summary) else 0
 

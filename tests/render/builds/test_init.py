@@ -196,6 +196,14 @@ def test_excludes_the_other_files_of_a_sample_but_not_a_mistyped_one(repo: Repos
     assert init(repo)["sources"] == ["!docs/agent.yaml", "!docs/harness.yaml"]
 
 
+def test_agent_with_a_variable_stops_the_first_render(repo: Repository) -> None:
+    harness = sample("name: runtime, namespace: $TEAM", "Harness")
+    repo.write({"new/agent.yaml": sample("name: clerk, namespace: $TEAM"), "new/harness.yaml": harness})
+    run("init", "new", cwd=repo.path)
+    assert "sources" not in yaml.safe_load((repo.path / "new/kagent-render.yaml").read_text())["spec"]
+    assert "metadata.namespace" in [error["field"] for error in repo.run("render", "new").errors]
+
+
 def test_excludes_a_sample_that_is_the_only_agent(repo: Repository) -> None:
     repo.write({"docs/setup.yaml": SAMPLE})
     assert init(repo, "docs")["sources"] == ["!setup.yaml"]
@@ -214,6 +222,8 @@ def test_excludes_a_sample_that_is_the_only_agent(repo: Repository) -> None:
         {"new/agent.yaml": SAMPLE, "flux.yaml": flux("./new")},
         {"new/agent.yaml": SAMPLE, "argo.yaml": application("new")},
         {".kagent/external/agent.yaml": SAMPLE},
+        {"new/agent.yaml": sample("name: sample, namespace: '${NAMESPACE}'")},
+        {"new/agent.yaml": sample("name: agent-$TEAM")},
     ],
     ids=[
         "valid agent",
@@ -225,6 +235,8 @@ def test_excludes_a_sample_that_is_the_only_agent(repo: Repository) -> None:
         "Flux",
         "Argo",
         "external",
+        "variable namespace",
+        "variable name",
     ],
 )
 def test_keeps_a_file_that_may_define_a_running_agent(repo: Repository, files: dict[str, Any]) -> None:
