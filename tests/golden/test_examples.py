@@ -26,11 +26,20 @@ VARIANTS = EXAMPLES / "variants"
 PLUGINS = EXAMPLES / "plugins"
 ROOTS = sorted(path.parent for path in EXAMPLES.rglob("kagent-render.yaml"))
 SHARED = {"summarizer", "assessor"}
+BUILT_BY_KUSTOMIZE = [
+    EXAMPLES / name for name in ("environments/production", "environments/staging", "teams")
+]
 
 
 @pytest.mark.usefixtures("fresh_cache")
-@pytest.mark.parametrize("root", ROOTS, ids=lambda root: root.relative_to(EXAMPLES).as_posix())
+@pytest.mark.parametrize(
+    "root",
+    [pytest.param(root, marks=pytest.mark.oracle) if root in BUILT_BY_KUSTOMIZE else root for root in ROOTS],
+    ids=lambda root: root.relative_to(EXAMPLES).as_posix(),
+)
 def test_example_is_up_to_date(root: Any) -> None:
+    if root in BUILT_BY_KUSTOMIZE:
+        find_program("kustomize")
     if root.parent.name == "environments":
         require_checkout()  # An overlay may use files outside its project only within a repository.
     result = run("check", "--frozen", cwd=root)

@@ -95,7 +95,8 @@ def test_chat_continues_after_invalid_messages() -> None:
 @pytest.mark.parametrize(("typo", "command"), [("/chekpoint", "/checkpoint"), ("/frok", "/fork")])
 def test_chat_does_not_send_a_misspelled_command(typo: str, command: str) -> None:
     instance = _create()
-    done = call("chat", instance, stdin=f"/work\n{typo}\nnot sent\n".encode())
+    # A path that exists is a message, although it looks like a command.
+    done = call("chat", instance, stdin=f"/usr\n{typo}\nnot sent\n".encode())
     assert done.status == 1
     assert f"did you mean `{command}`?" in done.err
     assert len(_json("tasks", instance)["tasks"]) == 1

@@ -19,7 +19,7 @@ from kagent_apply.settings.model import (
 )
 
 
-def find_state(cwd: str = "/src/team", env: dict[str, str] | None = None, **settings: Any) -> Path:
+def find_state(cwd: str = "/nonexistent/team", env: dict[str, str] | None = None, **settings: Any) -> Path:
     with patch.dict("os.environ", {"HOME": "/home/ann", **(env or {})}, clear=True):
         return state_directory(Settings(**settings), Path(cwd))
 
@@ -39,18 +39,27 @@ def test_state_is_under_xdg_state_home(env: dict[str, str], base: str) -> None:
 
 
 def test_state_does_not_depend_on_working_directory() -> None:
-    assert find_state("/src/team") == find_state("/src", repo="team") == find_state("/", repo="/src/team")
-    assert find_state("/src/team") == find_state("/src/other", repo="../team")
+    assert (
+        find_state("/nonexistent/team")
+        == find_state("/nonexistent", repo="team")
+        == find_state("/", repo="/nonexistent/team")
+    )
+    assert find_state("/nonexistent/team") == find_state("/nonexistent/other", repo="../team")
 
 
 @pytest.mark.parametrize("repo", ["https://example.com/team", "git@example.com:agents/team"])
 def test_state_of_a_remote_repository_does_not_depend_on_working_directory(repo: str) -> None:
-    assert find_state("/src", repo=repo) == find_state("/other", repo=repo)
+    assert find_state("/nonexistent", repo=repo) == find_state("/other", repo=repo)
 
 
 @pytest.mark.parametrize(
     ("repo", "name"),
-    [("/", "repository"), ("/src/.a b.", "a-b"), (f"/{'b' * 41}", "b" * 40), ("/\udcff", "repository")],
+    [
+        ("/", "repository"),
+        ("/nonexistent/.a b.", "a-b"),
+        (f"/{'b' * 41}", "b" * 40),
+        ("/\udcff", "repository"),
+    ],
 )
 def test_state_is_named_after_the_repository(repo: str, name: str) -> None:
     assert find_state(repo=repo).name.rpartition("-")[0] == name
@@ -58,7 +67,7 @@ def test_state_is_named_after_the_repository(repo: str, name: str) -> None:
 
 def test_state_of_a_repository_stays_where_it_is() -> None:
     # If this name changed, an upgraded server would start with an empty database.
-    assert find_state().name == "team-332fc9ba1845"
+    assert find_state().name == "team-6c319be8bbcc"
 
 
 @pytest.mark.parametrize("name", ["HEAD", "objects/file"])
@@ -104,7 +113,7 @@ def test_directory_name_is_sanitized(repo: str) -> None:
 
 
 def test_explicit_state_directory() -> None:
-    assert find_state(state="x") == Path("/src/team/x")
+    assert find_state(state="x") == Path("/nonexistent/team/x")
 
 
 @pytest.mark.parametrize(

@@ -145,7 +145,9 @@ def test_overlay_may_include_the_output_but_not_patch_it(root: Path) -> None:
     assert [error["source"]["path"] for error in check(root).errors] == ["deploy/kustomization.yaml"]
 
 
+@pytest.mark.oracle
 def test_kustomization_moves_from_the_sources_to_the_output(root: Path) -> None:
+    find_program("kustomize")
     (root / "apps").mkdir()
     for name in ("agent.yaml", "stockout.yaml"):
         (root / name).rename(root / "apps" / name)

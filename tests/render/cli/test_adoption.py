@@ -53,7 +53,10 @@ def test_init_suggests_projects_for_duplicate_agents(tmp_path: Path) -> None:
     assert "projects:\n  kagent-render init a\n  kagent-render init b\nnext" in run("init", cwd=tmp_path).err
 
 
+@pytest.mark.oracle
 def test_flux_kustomization_of_an_oci_artifact_is_not_searched_for_variables(root: Path) -> None:
+    find_program("kustomize")
+
     def flux(name: str, **spec: object) -> str:
         return manifest("Kustomization", name, spec, "kustomize.toolkit.fluxcd.io/v1")
 

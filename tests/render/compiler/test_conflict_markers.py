@@ -105,6 +105,9 @@ PLACES: dict[Callable[[Shop, str], None], tuple[str, str]] = {
     plugin: ("Agent-clerk.yaml", "spec.template.inline.plugins[0].skills[0]"),
 }
 """The ways in which a text reaches an agent, each with the file and the field that the warning points at."""
+PLACE_PARAMETERS = [
+    pytest.param(place, marks=pytest.mark.oracle) if place is generated else place for place in PLACES
+]
 
 
 def list_warnings(shop: Shop) -> list[tuple[str, str]]:
@@ -114,7 +117,7 @@ def list_warnings(shop: Shop) -> list[tuple[str, str]]:
     return [(problem["source"]["path"], problem["field"]) for problem in found]
 
 
-@pytest.mark.parametrize("place", PLACES)
+@pytest.mark.parametrize("place", PLACE_PARAMETERS)
 def test_markers_get_a_warning_that_can_be_accepted(
     tmp_path: Path, place: Callable[[Shop, str], None]
 ) -> None:
@@ -128,7 +131,7 @@ def test_markers_get_a_warning_that_can_be_accepted(
     assert shop.run("render", "--offline", "--strict").status == 0
 
 
-@pytest.mark.parametrize("place", PLACES)
+@pytest.mark.parametrize("place", PLACE_PARAMETERS)
 def test_heading_and_unused_text_get_no_warning(tmp_path: Path, place: Callable[[Shop, str], None]) -> None:
     shop = Shop(tmp_path)
     place(shop, HEADING)

@@ -58,7 +58,9 @@ def test_directory_that_leads_to_no_agent_is_refused(team: Path, path: str) -> N
     assert (done.status, done.out) == (2, "")
 
 
+@pytest.mark.oracle
 def test_overlay_selects_the_agents_of_its_base_too(teams: Path) -> None:
+    find_program("kustomize")
     (teams / "second/kustomization.yaml").write_text("resources: [agents.yaml]")
     for name in ("staging", "prod"):
         (teams / name).mkdir()

@@ -152,7 +152,9 @@ def test_kagent_v0(tmp_path: Path, snapshot: SnapshotAssertion) -> None:
     assert graph(tmp_path, "clerk").out + graph(tmp_path, "--impact", "other/Secret/llm").out == snapshot
 
 
-@pytest.mark.parametrize("form", FORMATS)
+@pytest.mark.parametrize(
+    "form", [pytest.param(form, marks=pytest.mark.oracle) if form == "svg" else form for form in FORMATS]
+)
 def test_every_format_has_servers_secrets_and_hosts(team: Path, form: str) -> None:
     if form == "svg":
         find_program("dot")
@@ -191,6 +193,7 @@ def test_missing_config(tmp_path: Path) -> None:
     assert "kagent-render init" in result.err
 
 
+@pytest.mark.oracle
 def test_shared_sub_agent_is_in_its_parents_frame(project: Path) -> None:
     source = graph(project, PAIR, "-o", "dot").out
     drawn = subprocess.run([find_program("dot"), "-Tdot_json"], input=source, capture_output=True, text=True)

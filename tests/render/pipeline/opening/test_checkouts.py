@@ -11,7 +11,7 @@ from kagent_render.sources.files.readers import GitIndex, GitWorkTree
 from kagent_render.upgrade.edits import FileEdit, write_edits
 from tests.git_repositories import git, stage_files
 from tests.running import run, tree
-from tests.support import REPOSITORY
+from tests.support import REPOSITORY, find_program
 
 FILES = {
     "a.md": b"one\r\ntwo\r\n",
@@ -58,6 +58,7 @@ def test_edit_keeps_the_line_endings_of_the_clone(tmp_path: Path) -> None:
 @pytest.fixture
 def environments(tmp_path: Path) -> Path:
     """Commit two environments, after adding a skill with a script to their base from one of them."""
+    find_program("kustomize")
     repository = shutil.copytree(REPOSITORY / "examples/environments", tmp_path / "repository")
     skill = b"---\nname: triage\ndescription: Finds faults.\n---\nFirst.\n"
     stage_files(repository, {"triage/SKILL.md": skill, "triage/run.sh": b"true\n"})
@@ -70,17 +71,20 @@ def environments(tmp_path: Path) -> Path:
     return repository
 
 
+@pytest.mark.oracle
 def test_skill_in_a_base_is_rendered_in_every_environment(environments: Path) -> None:
     assert len(list(environments.glob("*/rendered/**/skills/triage.yaml"))) == 2
     assert run("check", cwd=environments).status == 0
 
 
+@pytest.mark.oracle
 def test_clone_with_crlf_is_current(environments: Path, tmp_path: Path) -> None:
     git(tmp_path, "clone", "--quiet", "--config", "core.autocrlf=true", str(environments), "clone")
     assert b"\r\n" in (tmp_path / "clone/base/prompt.md").read_bytes()
     assert run("check", cwd=tmp_path / "clone").status == 0
 
 
+@pytest.mark.oracle
 @pytest.mark.parametrize("mode", [0o644, 0o755])
 def test_modes_on_disk_count_only_if_git_trusts_them(environments: Path, mode: int) -> None:
     for path in (environments / "triage").iterdir():
@@ -90,6 +94,7 @@ def test_modes_on_disk_count_only_if_git_trusts_them(environments: Path, mode: i
     assert run("check", cwd=environments).status == 0
 
 
+@pytest.mark.oracle
 def test_attributes_apply_in_argo_cds_copy(environments: Path) -> None:
     prompt = environments / "base/prompt.md"
     prompt.write_bytes(prompt.read_bytes().replace(b"\n", b"\r\n"))
