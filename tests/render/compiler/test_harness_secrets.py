@@ -6,9 +6,13 @@ import pytest
 
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.compiler.bundles.harness_secrets import check_destinations, report_unused_model_keys
-from tests.render.compiler.boundaries import agent, template
+from kagent_render.manifests.config import RenderConfig
+from kagent_render.revision.terms import SecretKeyRef
+from tests.render.compiler.boundaries import POLICY, agent, documents_of, env_of, template
 from tests.render.compiler.credentials import (
+    CONTROLLER,
     JWT,
+    PREVIEW,
     BindingResult,
     Summary,
     any_model,
@@ -29,6 +33,11 @@ LEVEL = literal("LEVEL")
 MODEL_KEY = credential_ref("OPENAI_API_KEY")
 TOKEN = credential_ref("TOKEN", ONE, "X-A")
 NAMES_THE_SECRET = "apiKeySecret: s, apiKeySecretKey: k"
+OWN_KEY = "apiKeySecret: own, apiKeySecretKey: k"
+EMPTY_KEY = "{name: OPENAI_API_KEY, value: ''}"
+KAGENT_RUNTIME, CUSTOM_RUNTIME = "kagent-runtime", "runtime"
+AZURE = f"{{provider: AzureOpenAI, model: m, azureOpenAI: {{azureEndpoint: '{ONE}', apiVersion: v}}}}"
+FOUNDRY = f"{{provider: Foundry, model: m, foundry: {{endpoint: '{ONE}', deployment: d}}}}"
 
 
 def call(url: str, fields: str = "") -> str:
@@ -36,7 +45,17 @@ def call(url: str, fields: str = "") -> str:
     return f"{{model: m, openAI: {{baseUrl: '{url}'}}, {fields}}}"
 
 
-def sandbox(*env: str, models: tuple[str, ...] = (), servers: tuple[str, ...] = ()) -> BindingResult:
+def bedrock(region: str, fields: str = "") -> str:
+    return f"{{provider: Bedrock, model: m, bedrock: {{region: {region}}}, {fields}}}"
+
+
+def sandbox(
+    *env: str,
+    models: tuple[str, ...] = (),
+    servers: tuple[str, ...] = (),
+    runtime: str = CUSTOM_RUNTIME,
+    policy: RenderConfig = POLICY,
+) -> BindingResult:
     """Compile a sandbox with the servers `s0`, `s1`..., and a sub-agent for each model `m0`, `m1`..."""
     texts, tools = list(servers), [mcp(f"s{number}") for number in range(len(servers))]
     for number, spec in enumerate(models):
@@ -44,7 +63,8 @@ def sandbox(*env: str, models: tuple[str, ...] = (), servers: tuple[str, ...] = 
         texts.append(any_model(spec, name))
         texts.append(template(name).replace("{name: model}", f"{{name: {name}}}"))
         tools.append(agent(name))
-    return bind(template("lead", f"tools: [{', '.join(tools)}]"), *texts, env=f"[{', '.join(env)}]")
+    root = template("lead", f"tools: [{', '.join(tools)}]")
+    return bind(root, *texts, env=f"[{', '.join(env)}]", runtime=runtime, policy=policy)
 
 
 def list_refusals(found: BindingResult, *other_env: str) -> list[Summary]:
@@ -220,6 +240,149 @@ def test_only_a_model_key_that_no_sandbox_reads_is_noted() -> None:
     assert note.sensitive
 
 
-def test_custom_runtime_cannot_send_one_models_key_to_another() -> None:
-    found = sandbox(models=(call(ONE, NAMES_THE_SECRET), call(TWO)))
-    assert found.reported(Reason.CREDENTIAL_UNSUPPORTED) == [("error", "ModelConfig/m1", "spec.apiKeySecret")]
+@pytest.mark.parametrize(
+    ("runtime", "policy", "env", "is_refused"),
+    [
+        (CUSTOM_RUNTIME, POLICY, LEVEL, True),
+        (CUSTOM_RUNTIME, CONTROLLER, LEVEL, False),
+        (KAGENT_RUNTIME, POLICY, LEVEL, False),
+        # Both models read the Harness's variable, which holds no key.
+        (KAGENT_RUNTIME, POLICY, EMPTY_KEY, False),
+    ],
+)
+def test_custom_runtime_cannot_send_one_models_key_to_another(
+    runtime: str, policy: RenderConfig, env: str, is_refused: bool
+) -> None:
+    found = sandbox(env, models=(call(ONE, NAMES_THE_SECRET), call(TWO)), runtime=runtime, policy=policy)
+    refusal = ("error", "ModelConfig/m1", "spec.apiKeySecret")
+    assert found.reported(Reason.CREDENTIAL_UNSUPPORTED) == ([refusal] if is_refused else [])
+
+
+HARNESS_SECRET, OWN_SECRET = SecretKeyRef("s", "k"), SecretKeyRef("own", "k")
+CHOSEN_KEYS: dict[str, tuple[str, dict[str, SecretKeyRef | str | None]]] = {
+    "Harness's key goes only to the provider": (
+        MODEL_KEY,
+        {call(OPENAI): HARNESS_SECRET, call(ONE, OWN_KEY): OWN_SECRET, call(TWO): None},
+    ),
+    "Harness's key goes only to its URL": (
+        credential_ref("OPENAI_API_KEY", ONE),
+        {call(OPENAI): None, call(ONE): HARNESS_SECRET},
+    ),
+    "Harness's key replaces the model's": (MODEL_KEY, {call(OPENAI, OWN_KEY): HARNESS_SECRET}),
+    "literal goes anywhere": (literal("OPENAI_API_KEY"), {call(ONE): "x", call(TWO, OWN_KEY): "x"}),
+    "other variable is no key": (TOKEN, {call(ONE): None, call(TWO, OWN_KEY): OWN_SECRET}),
+    "each model keeps its own key": (
+        LEVEL,
+        {
+            call(ONE, OWN_KEY): OWN_SECRET,
+            call(TWO, "apiKeySecret: own, apiKeySecretKey: b"): SecretKeyRef("own", "b"),
+        },
+    ),
+}
+"""A Harness's variable, and the key that each model of the sandbox then reads."""
+
+
+def list_keys(found: BindingResult) -> list[SecretKeyRef | str | None]:
+    """Return the value of the variable from which kagent-runtime reads the key of each sub-agent's model."""
+    env = env_of(found.boundary)
+    sub_agents = documents_of(found.boundary)["KAGENT_CONFIG_JSON"]["sub_agents"]
+    return [env.get(sub_agent["model"].get("key_variable")) for sub_agent in sub_agents]
+
+
+@pytest.mark.parametrize(("entry", "keys"), CHOSEN_KEYS.values(), ids=CHOSEN_KEYS)
+def test_kagent_runtime_gives_each_model_only_the_key_that_it_may_have(
+    entry: str, keys: dict[str, SecretKeyRef | str | None]
+) -> None:
+    found = sandbox(entry, models=tuple(keys), runtime=KAGENT_RUNTIME)
+    assert list_keys(found) == list(keys.values())
+    assert list_refusals(found) == []
+
+
+def test_model_with_its_own_key_keeps_its_other_settings() -> None:
+    llm = f"{{model: m, openAI: {{organization: acme}}, {OWN_KEY}}}"
+    found = bind(lead(), llm=llm, runtime=KAGENT_RUNTIME)
+    assert found.reported(Reason.FIELD_IGNORED) == []
+    assert documents_of(found.boundary)["KAGENT_CONFIG_JSON"]["model"]["organization"] == "acme"
+
+
+def test_bedrock_model_elsewhere_is_refused_because_it_would_read_the_harness_token() -> None:
+    token = credential_ref("AWS_BEARER_TOKEN_BEDROCK", "https://bedrock-runtime.us-west-2.amazonaws.com")
+    found = sandbox(token, models=(bedrock("us-west-2"), bedrock("eu-west-1")), runtime=KAGENT_RUNTIME)
+    assert list_refusals(found) == [("error", "ModelConfig/m1", "spec.bedrock.region")]
+
+
+@pytest.mark.parametrize(
+    ("keys", "secret_variables", "token"),
+    [
+        ("AWS_BEARER_TOKEN_BEDROCK: ''", [], SecretKeyRef("aws", "AWS_BEARER_TOKEN_BEDROCK")),
+        (
+            "AWS_ACCESS_KEY_ID: '', AWS_SECRET_ACCESS_KEY: ''",
+            ["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"],
+            None,
+        ),
+    ],
+)
+def test_only_the_token_of_a_bedrock_model_gets_a_variable_of_its_own(
+    keys: str, secret_variables: list[str], token: SecretKeyRef | None
+) -> None:
+    aws = f"apiVersion: v1\nkind: Secret\nmetadata: {{namespace: team, name: aws}}\ndata: {{{keys}}}\n"
+    found = bind(
+        lead(), aws, llm=bedrock("eu-west-1", "apiKeySecret: aws"), runtime=KAGENT_RUNTIME, policy=PREVIEW
+    )
+    env = env_of(found.boundary)
+    assert [name for name in env if "ACCESS_KEY" in name] == secret_variables
+    assert env.get(documents_of(found.boundary)["KAGENT_CONFIG_JSON"]["model"]["key_variable"]) == token
+
+
+NO_KEY = ("warning", "ModelConfig/chosen", "spec.apiKeySecret")
+
+
+@pytest.mark.parametrize(
+    ("llm", "runtime", "policy", "warns"),
+    [
+        ("{model: m}", KAGENT_RUNTIME, POLICY, True),
+        ("{model: m}", CUSTOM_RUNTIME, POLICY, True),
+        ("{model: m}", KAGENT_RUNTIME, PREVIEW, False),
+        (call("https://api.mistral.ai/v1"), KAGENT_RUNTIME, POLICY, True),
+        (call(ONE), KAGENT_RUNTIME, POLICY, False),
+        (AZURE, KAGENT_RUNTIME, POLICY, True),
+        (AZURE, CUSTOM_RUNTIME, POLICY, False),
+        (FOUNDRY, KAGENT_RUNTIME, POLICY, True),
+        (FOUNDRY, CUSTOM_RUNTIME, POLICY, False),
+        # Its one warning is about the metadata server, from which the client would get credentials.
+        (bedrock("eu-west-1"), KAGENT_RUNTIME, POLICY, True),
+    ],
+)
+def test_model_without_a_key_gets_one_warning_if_it_is_known_to_fail(
+    llm: str, runtime: str, policy: RenderConfig, warns: bool
+) -> None:
+    found = bind(lead(), llm=llm, runtime=runtime, policy=policy)
+    assert found.reported(Reason.CREDENTIAL_UNSUPPORTED) == ([NO_KEY] if warns else [])
+
+
+def test_empty_variable_of_a_harness_is_neither_a_key_nor_a_withheld_secret() -> None:
+    found = bind(lead(), llm=call(OPENAI), env=f"[{EMPTY_KEY}]", runtime=KAGENT_RUNTIME)
+    assert found.reported(Reason.CREDENTIAL_UNSUPPORTED) == [NO_KEY]
+    assert found.reported(Reason.CREDENTIAL_DESTINATION) == []
+
+
+@pytest.mark.parametrize(
+    ("llm", "runtime", "origin", "header", "warns"),
+    [
+        (call(OPENAI), KAGENT_RUNTIME, OPENAI, "Authorization", False),
+        (call(OPENAI), KAGENT_RUNTIME, OPENAI, "X-A", True),
+        (call(OPENAI), KAGENT_RUNTIME, ONE, "Authorization", True),
+        # Without a key or a `baseUrl`, kagent-runtime sends no request to which the key could be added.
+        ("{model: m}", KAGENT_RUNTIME, OPENAI, "Authorization", True),
+        ("{model: m}", CUSTOM_RUNTIME, OPENAI, "Authorization", False),
+    ],
+)
+def test_egress_policy_can_supply_a_models_key(
+    llm: str, runtime: str, origin: str, header: str, warns: bool
+) -> None:
+    destinations = [
+        f"{{origin: '{url}', authentication: {{header: {name}, secretKeyRef: {{name: s, key: k}}}}}}"
+        for url, name in [(TWO, "X-B"), (origin, header)]
+    ]
+    found = bind(lead(), egress_policy(*destinations), llm=llm, runtime=runtime)
+    assert found.reported(Reason.CREDENTIAL_UNSUPPORTED) == ([NO_KEY] if warns else [])
