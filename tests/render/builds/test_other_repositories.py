@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from tests.git_repositories import git
-from tests.render.repository import Repository, application, config
+from tests.render.repository import AGENTS, Repository, application, config
 from tests.running import run
 
 pytestmark = pytest.mark.oracle
@@ -34,6 +34,15 @@ def test_failure_leads_to_the_entry_points(repo: Repository, url: str) -> None:
     assert (result.status, "spec.entrypoints" in result.out) == (1, url == THEIRS)
     repo.write({"kagent-render.yaml": config(entrypoints=[{"kustomize": "."}])})
     assert repo.run("check").status == 0
+
+
+def test_warning_does_not_hide_the_suspected_application(repo: Repository) -> None:
+    git(repo.path, "remote", "add", "origin", OURS)
+    repo.write({"app.yaml": application("base", repoURL=THEIRS)})
+    repo.write({"base/agents.yaml": AGENTS.replace("Help.", '"<<<<<<< a\\n=======\\n>>>>>>> b\\n"')})
+    found = [(item["severity"], item["source"]["path"]) for item in repo.run("check").json["diagnostics"]]
+    assert ("warning", "base/agents.yaml") in found
+    assert ("warning", "app.yaml") in found
 
 
 @pytest.mark.parametrize(("url", "status"), [(OURS, 2), (THEIRS, 0)])

@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from tests.git_repositories import git
+from tests.render.repository import config
 from tests.review.outside.support import MANIFESTS, Project
 from tests.running import run
 
@@ -19,6 +20,16 @@ def test_only_a_new_project_is_asked_for_guarded_paths(project: Project) -> None
     assert "guardedPaths" in list_effects(project)
     project.replace("new/kagent-render.yaml", "# guardedPaths", "guardedPaths")
     assert "guardedPaths" not in list_effects(project)
+
+
+def test_moved_project_is_not_asked_for_guarded_paths(project: Project) -> None:
+    git(project.path, "mv", "agents", "moved")
+    assert "guardedPaths" not in list_effects(project)
+
+
+def test_new_project_with_invalid_settings_is_not_asked_for_guarded_paths(project: Project) -> None:
+    project.write({"new/kagent-render.yaml": config(target="unknown")})
+    assert project.run("diff").json["effects"] == []
 
 
 def test_risk_hook_says_how_to_go_on(project: Project, monkeypatch: pytest.MonkeyPatch) -> None:
