@@ -22,8 +22,10 @@ _POSSESSIVE_GROUP = re.compile(r"(?<!\\)\) *(?:[*+?]|\{[\d,{}]*\})\+")
 def _walk(value: Any) -> Iterator[Any]:
     """Yield a value and everything in it, whether it is a module's constant or a parsed pattern."""
     yield value
-    if isinstance(value, dict | list | tuple | parser.SubPattern):
-        for item in value.values() if isinstance(value, dict) else value:
+    if isinstance(value, dict):
+        yield from _walk(list(value.values()))
+    elif isinstance(value, list | tuple | parser.SubPattern):
+        for item in value:
             yield from _walk(item)
 
 
