@@ -40,7 +40,7 @@ class ControlPlane:
 
     def __init__(self, *flags: str) -> None:
         self._flags = flags
-        etcd, self._program = str(go_program("etcd")), find_program("kube-apiserver")
+        self._program, etcd = find_program("kube-apiserver"), str(go_program("etcd"))
         self._cleanup = contextlib.ExitStack()
         self.directory = Path(self._cleanup.enter_context(tempfile.TemporaryDirectory(prefix="apiserver-")))
         self.port, self._etcd_url = free_port(), f"http://127.0.0.1:{free_port()}"

@@ -47,7 +47,7 @@ def test_every_possessively_repeated_group_is_atomic() -> None:
     for path in paths:
         module = importlib.import_module(".".join(path.relative_to(REPOSITORY).with_suffix("").parts))
         constants = [value for name, value in vars(module).items() if name.isupper()]
-        groups = []
+        groups: list[list[Any]] = []
         for value in _walk(constants):
             if isinstance(value, re.Pattern):
                 groups += _list_repeated_groups(value)

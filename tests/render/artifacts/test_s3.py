@@ -25,7 +25,7 @@ from kagent_render.pipeline.inputs.downloads import LazyFetchers
 from tests.render.artifacts.archive.archives import ordinary_zip
 from tests.render.artifacts.messages import describe
 from tests.sample_manifests import documents
-from tests.servers import Answer, Request, ScriptedServer, drip, serving, stall
+from tests.servers import Answer, Request, ScriptedServer, drip, serving, stall, tunnel
 
 ARCHIVE = ordinary_zip({"plugin.json": b"{}"})
 QUICK = Timeouts(connect=60, read=60, headers=60, retry_window=0)
@@ -237,8 +237,24 @@ def test_trusts_aws_ca_bundle(
         assert S3Fetcher().fetch(origin_at(server), [""], FetchContext(timeouts=QUICK)).files
 
 
-def test_missing_aws_ca_bundle_is_named(credentials: pytest.MonkeyPatch, tmp_path: Path) -> None:
+def test_aws_ca_bundle_applies_to_an_https_proxy_too(credentials: pytest.MonkeyPatch, tmp_path: Path) -> None:
+    authority, context = trustme.CA(), ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    authority.cert_pem.write_to_path(tmp_path / "ca.pem")
+    authority.issue_cert("127.0.0.1").configure_cert(context)
+    credentials.setenv("AWS_CA_BUNDLE", str(tmp_path / "ca.pem"))
+    credentials.delenv("NO_PROXY")
+    with serving(response(), context) as server, serving(tunnel, context) as proxy:
+        credentials.setenv("HTTPS_PROXY", proxy.url)
+        assert S3Fetcher().fetch(origin_at(server), [""], FetchContext(timeouts=QUICK)).files
+    assert [request.command for request in proxy.requests] == ["CONNECT"]
+
+
+def test_missing_aws_ca_bundle_matters_only_with_tls(
+    credentials: pytest.MonkeyPatch, server: ScriptedServer, tmp_path: Path
+) -> None:
     credentials.setenv("AWS_CA_BUNDLE", str(tmp_path / "none.pem"))
+    in_turn(server, response())
+    assert S3Fetcher().fetch(origin_at(server), [""], FetchContext(timeouts=QUICK)).files
     with pytest.raises(ArtifactError, match="`AWS_CA_BUNDLE`"):
         S3Fetcher().fetch(S3Source("bucket", "a.zip", "v1", "https://127.0.0.1:1"), [""], FetchContext())
 
