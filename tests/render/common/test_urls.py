@@ -2,7 +2,7 @@
 
 import pytest
 
-from kagent_render.common.urls import Url, parse_origin, parse_url
+from kagent_render.common.urls import Destination, Url, parse_destination, parse_origin, parse_url
 
 
 @pytest.mark.parametrize(
@@ -95,3 +95,15 @@ def test_invalid_or_ambiguous_url_is_refused(text: str) -> None:
 )
 def test_origin_omits_only_the_default_port_of_its_scheme(text: str, origin: str) -> None:
     assert parse_origin(text) == origin
+
+
+@pytest.mark.parametrize(
+    ("origin", "destination", "text"),
+    [
+        ("https://A.Example.:443", Destination("https", "a.example", 443), "https://a.example:443"),
+        ("http://[FE80::1]:8080", Destination("http", "fe80::1", 8080), "http://[fe80::1]:8080"),
+    ],
+)
+def test_destination_has_one_spelling(origin: str, destination: Destination, text: str) -> None:
+    assert parse_destination(origin) == destination
+    assert str(destination) == text

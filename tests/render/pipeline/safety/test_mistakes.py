@@ -154,6 +154,41 @@ def test_namesake_does_not_prevent_a_removal(project: Path, namesake: str) -> No
     assert (result.status, "removed team/extra" in result.err) == (0, True)
 
 
+@pytest.mark.parametrize(
+    ("kind", "name", "subject"),
+    [
+        ("Agent", "extra", "`team/extra`"),
+        ("Harness", "runtime", "the agents of Harness `team/runtime`"),
+    ],
+    ids=["Agent", "Harness"],
+)
+def test_invalid_namesake_is_an_error_only_once_the_manifest_is_gone(
+    project: Path, kind: str, name: str, subject: str
+) -> None:
+    repo = Repository(project)
+    repo.write({"draft.yaml": f"kind: {kind}\nname: {name}\nspec: ["})
+    assert repo.findings() == []
+    repo.write({"extra.yaml": None, "harness.yaml": None})
+    (error,) = [error for error in repo.run("render").errors if error["reason"] == "YAMLInvalid"]
+    assert error["source"]["path"] == "draft.yaml"
+    assert error["message"].startswith(f"{subject} would be removed")
+
+
+@pytest.mark.parametrize(
+    ("source", "expected"),
+    [(PLATFORM_AGENT, [("YAMLInvalid", "b.yaml")]), ("", [])],
+    ids=["ours", "installed elsewhere"],
+)
+def test_invalid_platform_agent_is_an_error_only_if_the_project_had_it(
+    tmp_path: Path, source: str, expected: list[tuple[str, str]]
+) -> None:
+    repo = Repository(tmp_path)
+    repo.write({"kagent-render.yaml": OPERATOR_CONFIG, "a.yaml": plugin("kept"), "b.yaml": source})
+    repo.render()
+    repo.write({"b.yaml": "kind: PlatformAgent\nname: platform-agent\nspec: ["})
+    assert repo.findings() == expected
+
+
 def test_list_without_its_kind_keeps_its_agents(project: Path) -> None:
     (project / "extra.yaml").write_text(
         yaml.safe_dump({"apiVersion": "v1", "items": [yaml.safe_load(EXTRA)]})
