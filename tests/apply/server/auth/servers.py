@@ -133,7 +133,7 @@ class Server:
         )
         self._running = stack.enter_context(serve(settings))
         self._audit = stack.enter_context((directory / "audit").open())
-        self._database = stack.enter_context(closing(sqlite3.connect(directory / "store.sqlite", 60)))
+        self._database = stack.enter_context(closing(sqlite3.connect(directory / "store.sqlite", timeout=60)))
         connect = partial(self._connect, directory, stack)
         self.users = {subject: connect(user) for subject, user in self.authentication.users.items()}
         self.strangers = {label: connect(wrong) for label, wrong in self.authentication.strangers.items()}
