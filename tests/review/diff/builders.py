@@ -59,6 +59,7 @@ def hostile_review(text: str) -> Review:
     finding = Finding(Rule.ABILITY, text, text, 1, None, (text,), (patch,), frozenset({text}))
     item = EditedItem(text, text, text, text, 1, text)
     block = Block(item, "~", edits, agents=[text, "other"], findings=[finding], effects=[text])
+    block.compared_with = [text]
     agents = [AgentChange(text, None, "sha256:1")]
     return Review(SideRef(text, "1" * 40), SideRef(text), agents, [block], uncovered=[text])
 

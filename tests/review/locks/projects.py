@@ -44,7 +44,7 @@ class Scenario(NamedTuple):
 
     @property
     def base(self) -> Objects:
-        return patch({}, _TABLE["projects"][self.project], self.given or {})
+        return load_project(self.project, self.given or {})
 
     @property
     def head(self) -> Objects:
@@ -56,6 +56,11 @@ SCENARIOS = {
     for project, entries in _TABLE["scenarios"].items()
     for name, entry in entries.items()
 }
+
+
+def load_project(name: str, *edits: Objects) -> Objects:
+    """Return one of the `projects` in `scenarios.yaml`, with some edits."""
+    return patch({}, _TABLE["projects"][name], *edits)
 
 
 def patch(objects: Objects, *edits: Objects) -> Objects:
@@ -100,12 +105,21 @@ def compile_directory(root: Path) -> ProjectSnapshot:
 
 
 def write_objects(root: Path, objects: Objects) -> None:
-    """Write each object to a file of its own. The entry `api` is the API version of kagent's kinds."""
+    """Write each object to a file of its own.
+
+    The entry `api` is the API version of kagent's kinds, and `Skill/NAME` has the texts in `skills/NAME`.
+    """
     for key, content in objects.items():
         if key == "api":
             continue
         kind, _, qualified = key.partition("/")
         namespace, _, name = qualified.rpartition("/")
+        if kind == "Skill":
+            (root / "skills" / name).mkdir(parents=True)
+            for file, text in content.items():
+                header = f"---\nname: {name}\ndescription: About {name}.\n---\n" if file == "SKILL.md" else ""
+                (root / "skills" / name / file).write_text(header + text, encoding="utf-8")
+            continue
         spec, path = dict(content), f"{key.replace('/', '-')}.yaml"
         document: dict[str, Any] = {"apiVersion": _API_VERSIONS.get(kind, objects["api"]), "kind": kind}
         if kind == "RenderConfig":
