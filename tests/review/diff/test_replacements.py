@@ -237,6 +237,7 @@ def test_copy_of_a_sub_agent_that_is_also_a_new_agent_marks_only_its_differences
         "  systemPrompt",
         "  harness: runtime",
     ]
+    assert to_text(review).count("# the whole text, not a difference") == 1
     assert format_verdict(review).startswith("To read: 1 prompt and ")
 
 
