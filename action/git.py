@@ -61,7 +61,9 @@ class Remote:
 
     def fetch_output_branches(self, base: str) -> None:
         """Fetch the output branches that the base names, because they have the copies of its skills."""
-        settings = git("grep", "-h", "-e", "outputBranch", base, "--", ":(top,glob)**/kagent-render.yaml")
+        files = ":(top,glob)**/kagent-render.yaml"
+        # If the job sets GIT_LITERAL_PATHSPECS, Git would take that pattern for the name of one file.
+        settings = git("--no-literal-pathspecs", "grep", "-h", "-e", "outputBranch", base, "--", files)
         for branch in sorted(set(re.findall(r"""outputBranch["']?\s*:\s*["']?(\w[\w./-]*)""", settings))):
             tracking = f"refs/remotes/origin/{branch}"
             if not resolve(tracking):

@@ -41,7 +41,9 @@ def test_output_branch_needs_no_input(job: Job) -> None:
 
     git(job.checkout, "rm", "--quiet", "-r", "rendered")
     commit_all(job.checkout)
+    job.variables["GIT_LITERAL_PATHSPECS"] = "1"  # It must not hide the file that names the branch.
     assert (job.run("check").returncode, job.review("push", {"before": base})) == (0, 0)
+    assert "origin/deploy" in git(job.checkout, "branch", "--remotes")
     edit(job.checkout / "lead.yaml", "name: aws", "name: missing")
     assert job.run("check").returncode == 1
 
