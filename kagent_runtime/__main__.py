@@ -7,6 +7,7 @@ lets `--help` work without them, and turns a missing library into a hint about w
 import argparse
 import atexit
 import gc
+import os
 
 from kagent_runtime import ENGINES, __version__
 from kagent_runtime.errors import ConfigError
@@ -26,6 +27,8 @@ def main() -> None:
         help="the engine to run (default: chosen by the Harness); `echo` repeats messages without a model",
     )
     arguments = parser.parse_args()
+    # We use W3C's trace headers. OpenTelemetry fails to import if this names a format that it lacks, as `b3`.
+    os.environ.pop("OTEL_PROPAGATORS", None)
     try:
         from kagent_runtime.process import run
 
