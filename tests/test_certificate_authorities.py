@@ -36,6 +36,7 @@ from tests.apply.backends.substrate.fake_v1 import V1Control
 from tests.apply.backends.substrate.serving import serve
 from tests.apply.cli.calling import call
 from tests.authorities import ACCEPTED, KINDS, REFUSED, sends_request, serving_https, write_certificates
+from tests.socks_proxy import socks_proxy
 from tests.support import find_program
 
 PATIENT = Timeouts(connect=60, read=60, headers=60, retry_window=0)
@@ -108,6 +109,59 @@ def test_https_client(client: Callable[[str, Path], None], suite: str, tmp_path:
         if sends_request(kind, tmp_path / kind, client):
             accepted.append(kind)
     assert accepted == list(ACCEPTED)
+
+
+@pytest.mark.server
+@pytest.mark.parametrize(
+    ("variable", "scheme"), [("https_proxy", "socks5"), ("ALL_PROXY", "socks5h"), ("all_proxy", "socks")]
+)
+@pytest.mark.parametrize("kind", ["intermediate without its root", "wrong CA"])
+def test_registry_is_reached_and_verified_through_a_socks_proxy(
+    kind: str, variable: str, scheme: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    with socks_proxy(tmp_path) as proxy:
+        monkeypatch.setenv(variable, proxy.url(scheme))
+        assert sends_request(kind, tmp_path, call_registry) == (kind in ACCEPTED)
+        assert proxy.was_used()
+
+
+@IN_BOTH_SUITES
+def test_api_server_is_verified_only_with_the_ca_of_the_kubeconfig(
+    suite: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    (tmp_path / "other").mkdir()
+    files, other = (write_certificates("modern CA", place) for place in (tmp_path, tmp_path / "other"))
+    monkeypatch.setenv("SSL_CERT_FILE", str(files.ca))
+    with serving_https(files) as server:
+        url = f"https://localhost:{server.server_port}"
+        call_api_server(url, other.ca)
+        assert not server.requests
+        call_api_server(url, files.ca)
+        assert server.requests
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("variable", ["SSL_CERT_FILE", "REQUESTS_CA_BUNDLE", "AWS_CA_BUNDLE", "ca_bundle"])
+@pytest.mark.parametrize("path", ["home/ca.pem", "~/ca.pem"])
+def test_s3_finds_a_ca_by_a_short_path(
+    variable: str, path: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    (tmp_path / "home").mkdir()
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("HOME", str(tmp_path / "home"))
+    monkeypatch.setenv("AWS_CONFIG_FILE", str(tmp_path / "config"))
+    monkeypatch.setenv("AWS_EC2_METADATA_DISABLED", "true")
+    monkeypatch.setenv("SSL_CERT_DIR", str(tmp_path))  # Contexts are cached by the text of these variables.
+    if variable == "ca_bundle":
+        (tmp_path / "config").write_text(f"[default]\nca_bundle = {path}\n")
+    else:
+        monkeypatch.setenv(variable, path)
+
+    def download(url: str, _ca: Path) -> None:
+        with suppress(ArtifactError):
+            S3Fetcher().fetch(S3Source("bucket", "a.zip", "v1", url), [""], FetchContext(timeouts=PATIENT))
+
+    assert sends_request("modern CA", tmp_path / "home", download)
 
 
 @pytest.mark.slow

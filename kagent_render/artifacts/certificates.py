@@ -15,7 +15,7 @@ from typing import Final
 import certifi
 
 from kagent_render.common.errors import RenderError
-from kagent_render.common.net import create_tls_context
+from kagent_render.common.net import create_tls_context, expand_ca_path
 
 _OPENSSL_VARIABLES: Final = ("SSL_CERT_FILE", "SSL_CERT_DIR")
 _BUNDLE_VARIABLES: Final = ("REQUESTS_CA_BUNDLE", "CURL_CA_BUNDLE")
@@ -42,8 +42,10 @@ def _create_context(**environment: str) -> ssl.SSLContext:
     paths = ssl.get_default_verify_paths()
     if not (paths.cafile or paths.capath):
         context.load_verify_locations(certifi.where())
-    for name in _BUNDLE_VARIABLES:
-        if bundle := environment[name]:
+    # OpenSSL has already read its own variable, but it does not understand `~`.
+    unread = ["SSL_CERT_FILE"] if environment["SSL_CERT_FILE"].startswith("~") else []
+    for name in (*unread, *_BUNDLE_VARIABLES):
+        if bundle := expand_ca_path(environment[name]):
             try:
                 context.load_verify_locations(**{"capath" if Path(bundle).is_dir() else "cafile": bundle})
             except OSError:

@@ -57,6 +57,24 @@ def test_untrusted_certificate_is_reported_until_the_bundle_has_its_ca(provider:
             assert actor.ask().failure.reason == "MODEL_AUTHENTICATION_FAILED"
 
 
+@pytest.mark.parametrize(
+    ("provider", "variable"), [("openai", "SSL_CERT_FILE"), ("bedrock", "AWS_CA_BUNDLE")]
+)
+def test_missing_bundle_is_reported_by_its_variable(provider: str, variable: str, tmp_path: Path) -> None:
+    model = {"type": provider, "model": "m", "region": "eu-west-1", "key_variable": "MODEL_KEY"}
+    with serving_https(write_certificates("modern CA", tmp_path)) as server:
+        model["base_url"] = f"https://localhost:{server.server_port}"
+        env = {
+            "MODEL_KEY": "some-secret",
+            "KAGENT_CONFIG_JSON": json.dumps({"name": "main", "model": model}),
+            variable: str(tmp_path / "missing.pem"),
+        }
+        with running(env, tmp_path / "data") as actor:
+            failure = actor.ask().failure
+    assert failure.reason == "MODEL_UNAVAILABLE"
+    assert variable in f"{failure.message} {failure.hint}"
+
+
 @pytest.mark.parametrize("kind", KINDS)
 def test_model_and_mcp_server_may_have_the_cas_that_curl_accepts(kind: str, tmp_path: Path) -> None:
     files = write_certificates(kind, tmp_path)

@@ -16,6 +16,7 @@ from pathlib import Path
 from typing import Final
 from urllib.parse import unquote, urlsplit
 
+from kagent_render.common.net import expand_ca_path
 from kagent_render.common.process import run_unattended
 from kagent_render.common.trust import PROBE_HOST, is_confidential, is_trusted, trust_hint
 from kagent_render.common.urls import parse_origin
@@ -38,6 +39,8 @@ _CONNECTION_KEY: Final = re.compile(
 _CREDENTIAL_NAMES: Final = ("extraheader", "cookiefile", "sslcert", "sslkey", "emptyauth")
 _CONNECTION_VARIABLES: Final = ("GIT_SSH", "GIT_SSL_CA", "GIT_SSL_NO_VERIFY", "GIT_PROXY_SSL_")
 _CREDENTIAL_VARIABLES: Final = ("GIT_SSL_CERT", "GIT_SSL_KEY")
+_CA_SETTING: Final = re.compile(r"GIT_(PROXY_)?SSL_CA(INFO|PATH)|http\.(.*\.)?(proxy)?sslca(info|path)")
+"""Matches the variables and settings that have the path of a CA file or directory."""
 # The list also limits redirects, so HTTPS cannot be downgraded.
 _PROTOCOLS: Final = {"https": "https", "http": "http:https"}
 _HELPER: Final = """!f() { printf 'username=%s\\npassword=%s\\n' "$KAGENT_USER" "$KAGENT_PASSWORD"; }; f"""
@@ -96,7 +99,11 @@ class GitConnection:
             # Scoped to the origin, so that the target of a redirect does not get it.
             settings.append((f"credential.{self._origin}.helper", _HELPER))
             variables["KAGENT_USER"], variables["KAGENT_PASSWORD"] = self._login
-        for number, (key, value) in enumerate(settings):
+        # Git runs in another directory, where it would not find a CA by a relative path.
+        for name in filter(_CA_SETTING.fullmatch, variables):
+            variables[name] = expand_ca_path(variables[name])
+        for number, (key, given) in enumerate(settings):
+            value = expand_ca_path(given) if _CA_SETTING.fullmatch(key) else given
             variables |= {f"GIT_CONFIG_KEY_{number}": key, f"GIT_CONFIG_VALUE_{number}": value}
         return variables | {"GIT_CONFIG_COUNT": str(len(settings))}
 

@@ -72,9 +72,10 @@ _CAUSES: Final = (
         "add the server's key to `~/.ssh/known_hosts`",
     ),
     (
-        r"certificate",
+        r"certificate|SSL CA cert|trust anchors",  # The last two mean that Git cannot load its CA file.
         Reason.ARTIFACT_FETCH_FAILED,
-        "set `http.sslCAInfo` or `GIT_SSL_CAINFO` to a PEM file that contains the server's CA certificate",
+        "set `GIT_SSL_CAINFO`, `http.sslCAInfo` or `SSL_CERT_FILE` to a PEM file that contains the server's"
+        " CA certificate; Git uses only the first of them that is set",
     ),
     (
         r"returned error: 30\d|could not read (Username|Password)",

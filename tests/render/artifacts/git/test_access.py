@@ -286,6 +286,31 @@ def test_applies_rewrite_proxy_and_ca_settings(
         assert proxy.requests
 
 
+@pytest.mark.parametrize("setting", ["SSL_CERT_FILE", "GIT_SSL_CAINFO", "http.sslCAInfo"])
+@pytest.mark.parametrize("path", ["ca.pem", "~/ca.pem"])
+def test_finds_a_ca_by_a_short_path(
+    https: Serve, repository: Repository, tmp_path: Path, no_settings: Environment, setting: str, path: str
+) -> None:
+    server = https(git_backend(repository.directory.parent))
+    no_settings.chdir(tmp_path)
+    no_settings.delenv("SSL_CERT_FILE")
+    if setting == "http.sslCAInfo":
+        (tmp_path / "gitconfig").write_text(f"[http]\nsslCAInfo = {path}\n")
+    else:
+        no_settings.setenv(setting, path)
+    assert fetch(f"{server.url}/r", repository.commits[0]).files
+
+
+@pytest.mark.parametrize("name", ["missing.pem", "text.pem"])
+def test_unusable_ca_file_is_reported_by_its_variable(
+    https: Serve, repository: Repository, tmp_path: Path, no_settings: Environment, name: str
+) -> None:
+    server = https(git_backend(repository.directory.parent))
+    (tmp_path / "text.pem").write_text("This is not a certificate.")
+    no_settings.setenv("SSL_CERT_FILE", str(tmp_path / name))
+    assert "`SSL_CERT_FILE`" in (fetch_error(f"{server.url}/r", repository.commits[0]).hint or "")
+
+
 def test_proxy_error_does_not_quote_its_password(no_settings: Environment) -> None:
     no_settings.setenv("https_proxy", "http://user:secret@127.0.0.1:9")
     assert "port 9" in fetch_error("https://git.invalid/r", "1" * 40).message
