@@ -75,6 +75,19 @@ def test_missing_bundle_is_reported_by_its_variable(provider: str, variable: str
     assert variable in f"{failure.message} {failure.hint}"
 
 
+def test_error_does_not_quote_the_password_of_a_socks_proxy(tmp_path: Path) -> None:
+    model = {"type": "bedrock", "model": "m", "region": "eu-west-1", "key_variable": "MODEL_KEY"}
+    env = {
+        "MODEL_KEY": "some-secret",
+        "KAGENT_CONFIG_JSON": json.dumps({"name": "main", "model": model}),
+        "HTTPS_PROXY": "socks5://user:gooseberry@127.0.0.1:9",
+    }
+    with running(env, tmp_path / "data") as actor:
+        message = actor.ask().failure.message
+    assert "proxy" in message
+    assert "gooseberry" not in message
+
+
 @pytest.mark.parametrize("kind", KINDS)
 def test_model_and_mcp_server_may_have_the_cas_that_curl_accepts(kind: str, tmp_path: Path) -> None:
     files = write_certificates(kind, tmp_path)

@@ -103,7 +103,9 @@ class GitConnection:
         for name in filter(_CA_SETTING.fullmatch, variables):
             variables[name] = expand_ca_path(variables[name])
         for number, (key, given) in enumerate(settings):
-            value = expand_ca_path(given) if _CA_SETTING.fullmatch(key) else given
+            # Git itself replaces `%(prefix)` with the directory in which it is installed.
+            needs_expansion = _CA_SETTING.fullmatch(key) and not given.startswith("%(prefix)")
+            value = expand_ca_path(given) if needs_expansion else given
             variables |= {f"GIT_CONFIG_KEY_{number}": key, f"GIT_CONFIG_VALUE_{number}": value}
         return variables | {"GIT_CONFIG_COUNT": str(len(settings))}
 

@@ -15,6 +15,7 @@ import trustme
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.process import run_unattended
 from kagent_render.common.trust import TRUST_VARIABLE
+from kagent_render.sources.git.access import GitConnection
 from tests.render.artifacts.git.backend import git_backend
 from tests.render.artifacts.git.fetching import fetch, fetch_error
 from tests.render.artifacts.git.helpers import answering, fake_ssh, helper, script
@@ -299,6 +300,11 @@ def test_finds_a_ca_by_a_short_path(
     else:
         no_settings.setenv(setting, path)
     assert fetch(f"{server.url}/r", repository.commits[0]).files
+
+
+def test_git_resolves_a_path_in_its_own_installation() -> None:
+    connection = GitConnection("https://git.invalid/r", [("http.sslcainfo", "%(prefix)/ca.pem")])
+    assert "%(prefix)/ca.pem" in connection.environment([]).values()
 
 
 @pytest.mark.parametrize("name", ["missing.pem", "text.pem"])
