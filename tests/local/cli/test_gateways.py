@@ -71,6 +71,8 @@ def test_key_of_a_gateway_is_not_sent_to_the_provider(provider: str, key: str, v
     [
         {"base_url": "https://api.openai.com/v1"},
         {"base_url": "https://gateway.example.com/theirs/v1"},
+        {"base_url": "https://gateway.example.com/ours"},
+        {"base_url": "https://gateway.example.com/ours?/v1"},
         {"base_url": "https://gateway.example.com/ours/v1/../../theirs/v1"},
         {"base_url": "https://gateway.example.com/ours/v1?target=https://example.net/v1"},
         {"base_url": "https://gateway.example.com.example.net/ours/v1"},
@@ -101,6 +103,21 @@ def test_lookalike_or_malformed_url_is_not_the_provider(url: str, base_url: str)
 @pytest.mark.parametrize("url", ["", " ", "https://api.openai.com/v1", "https://API.openai.com:443/"])
 def test_variable_that_names_no_other_host_changes_nothing(url: str) -> None:
     assert gets_key({"model": OPENAI}, SHELL | {"OPENAI_BASE_URL": url})
+
+
+@pytest.mark.parametrize(
+    ("provider", "in_shell", "in_manifest", "advice"),
+    [("anthropic", "/v1", "", "without any `/v1`"), ("mistral", "", "/v1", "ending in `/v1`")],
+)
+def test_hint_gives_the_form_of_the_url_that_the_client_needs(
+    provider: str, in_shell: str, in_manifest: str, advice: str
+) -> None:
+    url = GATEWAY.removesuffix("/v1")
+    shell = {f"{provider.upper()}_API_KEY": KEY, f"{provider.upper()}_BASE_URL": url + in_shell}
+    with pytest.raises(DriverRejectedError) as raised:
+        gets_key({"model": {"type": provider}}, shell)
+    assert advice in str(raised.value.hint)
+    assert gets_key({"model": {"type": provider, "base_url": url + in_manifest}}, shell)
 
 
 def test_variable_concerns_only_its_own_provider() -> None:
@@ -171,6 +188,7 @@ def test_run_stops_and_its_hint_leads_to_the_gateway(
         assert not gateway.requests
 
         if remedy == "baseUrl":
+            assert f"`spec.{info.block}.baseUrl`" in refused.stderr
             project.edit("model", f"spec.{info.block}", settings | {"baseUrl": url})
         elif remedy == "OPENAI_API_KEY":
             shell |= {"OPENAI_BASE_URL": url, "OPENAI_API_KEY": KEY}
