@@ -13,18 +13,20 @@ This decides only what is shown. `locks/pairing.py` decides which grants an agen
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
-from functools import lru_cache
-from itertools import pairwise
+from collections.abc import Iterator, Mapping, Sequence
+from functools import lru_cache, partial
+from itertools import pairwise, product
 from typing import Final
 
 from kagent_render.common.formats.document import as_list
 from kagent_render.common.formats.fields import get_field
 from kagent_render.common.images import image_repository
+from kagent_render.common.values import group_by
 from kagent_render.compiler.controller.v0.agents import list_services
 from kagent_render.review.locks.agent import LockedAgent
 from kagent_render.review.locks.contents import PROMPT, LockedObject, ObjectKey
 from kagent_render.review.locks.gate import Comparison
+from kagent_render.review.locks.harmless import list_edited_lines
 from kagent_render.review.worddiff import WORD
 
 _Clues = set[tuple[str, str]]
@@ -60,16 +62,17 @@ def _follow_clues(
     had: Mapping[ObjectKey, _Clues], has: Mapping[ObjectKey, _Clues]
 ) -> Iterator[tuple[ObjectKey, ObjectKey]]:
     """Pair each object with itself if it is still used, and with those that take over its clues."""
-    gained = {key: clues - had.get(key, set()) for key, clues in has.items()}
-    for old_key, clues in had.items():
-        if old_key in has:
-            yield old_key, old_key
-        lost = clues - has.get(old_key, set())
-        taken = {key: lost & gained[key] for key in has}
-        for new_key, evidence in taken.items():
-            # Two renamed servers may both have a tool `list`. Each goes to the one that has its URL too.
-            if evidence and not any(evidence < other for other in taken.values()):
-                yield old_key, new_key
+    passed: dict[tuple[ObjectKey, ObjectKey], _Clues] = {}
+    for old, new in product(had, has):
+        if old == new:
+            yield old, new
+        elif clues := (had[old] & has[new]) - has.get(old, set()) - had.get(new, set()):
+            passed[old, new] = clues
+    for (old, new), clues in passed.items():
+        # Several servers may have a tool `list`. That is no evidence if one of them has the same URL too.
+        rivals = [more for pair, more in passed.items() if pair[0] == old or pair[1] == new]
+        if not any(clues < more for more in rivals):
+            yield old, new
 
 
 def _collect_clues(agent: LockedAgent, user: LockedObject) -> dict[ObjectKey, _Clues]:
@@ -86,8 +89,8 @@ def _collect_clues(agent: LockedAgent, user: LockedObject) -> dict[ObjectKey, _C
         for tool in binding.tools:
             names = list(server.pins) if tool.name is None else [tool.name]
             clues[server.key].update(("tool", name) for name in names)
-            # "All tools" of a server without a pin could be any, so we go by what the server says that it is.
-            if not names and "description" in server.lines:
+            # Without a pin, we do not know what "all tools" are, so we also go by the server's description.
+            if tool.name is None and "description" in server.lines:
                 clues[server.key].add(("all tools", str(server.lines["description"])))
     return clues
 
@@ -105,9 +108,11 @@ def _identify(locked: LockedObject) -> Iterator[tuple[str, str]]:
     for name in ("url", PROMPT):
         if lines.get(name):
             yield name, str(lines[name])
-    # A kmcp server or an AgentPlugin has an image in place of a URL.
-    if image := lines.get("deployment.image") or lines.get("image"):
-        yield "image", image_repository(str(image))
+    # These kinds have no URL. An image such as `node` can run any kmcp server, as in `npx -y PACKAGE`.
+    if kind in ("AgentPlugin", "MCPServer"):
+        image = image_repository(str(lines.get("image") or lines.get("deployment.image")))
+        operands = [word for word in as_list(lines.get("deployment.args")) if not str(word).startswith("-")]
+        yield "program", f"{image} {lines.get('deployment.cmd')} {operands[:1]}"
 
 
 def _list_references(agent: LockedAgent, user: LockedObject) -> dict[str, ObjectKey]:
@@ -132,6 +137,29 @@ def _list_references(agent: LockedAgent, user: LockedObject) -> dict[str, Object
     if user.key.kind == "PlatformAgent":
         references |= {str(key): key for key in agent.objects if key.kind == "AgentPlugin"}
     return {line: key for line, key in references.items() if key in agent.objects}
+
+
+def pair_exchanged_locks(
+    base: Sequence[LockedAgent], head: Sequence[LockedAgent]
+) -> dict[LockedAgent, list[LockedAgent]]:
+    """Return, for an agent's lock on a new Harness, its locks on the Harnesses that it leaves for that one.
+
+    An agent can have several Harnesses. The gate compares a new lock with any of them, even one that stays.
+    """
+    old_refs, new_refs = ({(agent.project, agent.ref) for agent in side} for side in (base, head))
+    added = [agent for agent in head if (agent.project, agent.ref) not in old_refs]
+    by_name = group_by(added, lambda agent: (agent.project, agent.address))
+    exchanges: dict[LockedAgent, list[LockedAgent]] = {}
+    for old in base:
+        candidates = by_name[old.project, old.address]
+        if candidates and (old.project, old.ref) not in new_refs:
+            exchanges.setdefault(min(candidates, key=partial(_count_harness_edits, old)), []).append(old)
+    return exchanges
+
+
+def _count_harness_edits(old: LockedAgent, new: LockedAgent) -> int:
+    before, after = old.contents.harness, new.contents.harness
+    return len(list_edited_lines(old.objects[before], new.objects[after])) if before and after else 0
 
 
 def pair_skills(change: Comparison, old: LockedObject, new: LockedObject) -> Iterator[tuple[str, str]]:

@@ -153,6 +153,31 @@ def test_two_renamed_servers_with_one_tool_name_are_told_apart() -> None:
     assert list_comparisons(compare(base, head)).keys() == {("x", "b"), ("y", "a")}
 
 
+def test_renamed_server_does_not_seem_to_replace_a_dropped_one_with_the_same_tool_name() -> None:
+    base = load_project("default", build_server("a"), build_server("b"), bind(a=["list"], b=["list"]))
+    head = load_project("default", {"RemoteMCPServer/x": base["RemoteMCPServer/b"]}, bind(x=["list"]))
+    assert list_comparisons(compare(base, head)).keys() == {("x", "b")}
+
+
+def test_copy_of_a_pinned_server_is_compared_before_it_has_a_pin() -> None:
+    pins = {"ToolPin/old": {"list": {"description": "A tool.", "inputSchema": {"type": "object"}}}}
+    base = load_project("default", build_server("old"), pins, bind(old=None))
+    head = patch(base, build_server("new", description="The old."), bind(new=None))
+    assert list_comparisons(compare(base, head)).keys() == {("new", "old")}
+
+
+@pytest.mark.parametrize(("package", "is_compared"), [("server-files", True), ("server-slack", False)])
+def test_kmcp_servers_are_compared_by_their_program(package: str, is_compared: bool) -> None:
+    def run(name: str, *arguments: str) -> Objects:
+        deployment = {"image": "node:24", "cmd": "npx", "args": ["-y", *arguments]}
+        tools = [{"type": "McpServer", "mcpServer": {"kind": "MCPServer", "name": name}}]
+        server = {"transportType": "stdio", "deployment": deployment}
+        return load_project("v0", {f"MCPServer/{name}": server, "Agent/clerk declarative tools": tools})
+
+    review = compare(run("old", "server-files", "--read-only"), run("new", package))
+    assert bool(list_comparisons(review)) == is_compared
+
+
 def test_two_renamed_policies_are_told_apart() -> None:
     def use_policies(**hosts: str) -> Objects:
         objects: dict[str, Any] = {"Agent/clerk egressPolicyRefs": [{"name": name} for name in hosts]}
@@ -195,6 +220,46 @@ def test_second_harness_replaces_nothing() -> None:
     base = load_project("seed", {"AgentTemplate/clerk tools": None})
     both = {"AgentTemplate/clerk harnesses include": [{"name": "runtime"}, {"name": "second"}]}
     assert not list_comparisons(compare(base, patch(base, {"Harness/second": base["Harness/runtime"]}, both)))
+
+
+def test_harness_is_compared_with_each_that_the_agent_leaves() -> None:
+    def run_on(**modes: str) -> Objects:
+        objects = load_project("seed", {"AgentTemplate/clerk tools": None})
+        for name, mode in modes.items():
+            harness = objects["Harness/runtime"] | {"env": [{"name": "MODE", "value": mode}]}
+            objects = patch(objects, {f"Harness/{name}": harness})
+        return patch(objects, {"AgentTemplate/clerk harnesses include": [{"name": name} for name in modes]})
+
+    assert list_comparisons(compare(run_on(canary="debug", prod="safe"), run_on(next="fast"))) == {
+        ("next", "canary"): ["~ env.MODE: debug → fast"],
+        ("next", "prod"): ["~ env.MODE: safe → fast"],
+    }
+    assert list_comparisons(compare(run_on(canary="debug", prod="safe"), run_on(next="safe"))) == {
+        ("next", "canary"): ["~ env.MODE: debug → safe"],
+        ("next", "prod"): [],
+    }
+    renamed = compare(run_on(canary="debug", prod="safe"), run_on(live="safe", test="debug"))
+    assert list_comparisons(renamed).keys() == {("live", "prod"), ("test", "canary")}
+
+
+def test_template_that_replaces_several_says_what_each_agent_loses() -> None:
+    def define(**templates: Objects) -> Objects:
+        harness = {"harnessRef": {"name": "runtime"}}
+        return {f"Agent/{name}": harness | {"template": template} for name, template in templates.items()}
+
+    common = {"modelConfig": {"name": "model"}, "systemPrompt": "Help."}
+    inline = define(
+        a={"inline": common | {"description": "A."}}, b={"inline": common | {"description": "B."}}
+    )
+    shared = define(a={"ref": {"name": "common"}}, b={"ref": {"name": "common"}})
+    review = compare(
+        load_project("default", inline), load_project("default", shared, {"AgentTemplate/common": common})
+    )
+    comparisons = [block for block in review.blocks if block.is_comparison]
+    assert [(block.agents, [edit.text for edit in block.fields]) for block in comparisons] == [
+        (["shop/a"], ["description: A."]),
+        (["shop/b"], ["description: B."]),
+    ]
 
 
 def test_object_that_the_project_lacks_does_not_seem_to_lose_every_setting() -> None:
@@ -264,6 +329,13 @@ def test_skills_are_compared_if_their_texts_are_alike(old: str, new: str | None,
     assert bool(list_comparisons(review)) == is_compared
     assert f"+{new}" in to_text(review)
     assert format_verdict(review).startswith("To read: 1 skill and 1 other edit ")
+
+
+def test_skill_can_be_renamed_without_a_change_of_its_files() -> None:
+    # With this path, the file does not get the usual header, which has the skill's name.
+    files = {"./SKILL.md": "---\ndescription: Refunds.\n---\nCheck the receipt.\n"}
+    review = compare(use_skill("old", files), use_skill("new", files))
+    assert review.blocks[-1].heading == "Skill new, compared with old, and no setting differs"
 
 
 def test_comparison_leaves_a_skill_its_room_in_the_comment() -> None:
