@@ -333,6 +333,19 @@ def test_risk_hook_blames_a_merge_only_for_its_own_gain(hooks: Hooks, risk_repo:
     assert hooks.commit(risk_repo)[0]
 
 
+def test_branch_without_a_project_is_pushed_only_if_the_risk_hook_is_skipped(
+    hooks: Hooks, risk_repo: Path, tmp_path: Path
+) -> None:
+    git(tmp_path, "init", "--quiet", "--bare", "origin")
+    git(risk_repo, "remote", "add", "origin", str(tmp_path / "origin"))
+    git(risk_repo, "push", "--quiet", "--no-verify", "origin", "main")
+    hooks.call(risk_repo, find_program("pre-commit"), "install", "--hook-type=pre-push")
+    # pre-commit reviews only the first branch, so passing this one would let any other follow it.
+    publish = ("kagent-render", "commit", "--branch", "deploy", "--push")
+    assert "pre-push hook" in hooks.call(risk_repo, *publish).stdout
+    assert hooks.call(risk_repo, "env", "SKIP=kagent-render-risk", *publish).returncode == 0
+
+
 @pytest.mark.long
 def test_risk_hook_reviews_pushes(hooks: Hooks, risk_repo: Path, tmp_path: Path) -> None:
     git(tmp_path, "init", "--quiet", "--bare", "origin")

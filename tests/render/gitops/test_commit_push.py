@@ -26,7 +26,7 @@ from tests.render.gitops.branches import (
 )
 from tests.render.team import write_team
 from tests.running import run
-from tests.servers import serving
+from tests.servers import Request, serving
 
 pytestmark = pytest.mark.process
 
@@ -156,16 +156,33 @@ def test_hook_rejection_is_not_retried(remote: Path) -> None:
     assert (result.status, "hook declined" in result.err, branch_tip(local)) == (2, True, None)
 
 
-def test_pre_push_hook_can_block_push(remote: Path) -> None:
+@pytest.mark.parametrize("directory", [".git", "tools"])
+def test_refusal_of_a_pre_push_hook_gets_a_hint_without_its_output(remote: Path, directory: str) -> None:
     local = clone(remote, "here")
-    _install_hook(local / ".git", "pre-push", "echo not today >&2; exit 1")
+    (local / directory).mkdir(exist_ok=True)
+    git(local, "config", "core.hooksPath", f"{directory}/hooks")
+    _install_hook(local / directory, "pre-push", "echo Found hunter2; echo Found hunter2 >&2; exit 1")
     result = commit(local, "--push")
-    assert (result.status, "not today" in result.err, branch_tip(remote), branch_tip(local)) == (
-        2,
-        True,
-        None,
-        None,
-    )
+    assert (result.status, branch_tip(remote), branch_tip(local)) == (2, None, None)
+    assert "pre-push hook" in result.err
+    assert f"`git push origin {BRANCH}`" in result.err
+    assert "hunter2" not in result.out + result.err
+
+
+def test_servers_error_is_not_blamed_on_a_pre_push_hook(remote: Path) -> None:
+    local = clone(remote, "here")
+    _install_hook(local / ".git", "pre-push", "exit 0")
+    backend = git_backend(remote.parent, pusher="ci")
+
+    def answer(request: Request) -> None:
+        if request.command == "POST" and request.path.endswith("/git-receive-pack"):
+            request.reply(b"", 502)
+        else:
+            backend(request)
+
+    with serving(answer) as server:
+        result = commit(local, f"--push={server.url}/{remote.name}")
+    assert (result.status, "502" in result.err, "pre-push" in result.err) == (2, True, False)
 
 
 @pytest.mark.parametrize("branch", [BRANCH, "releases/agents"])

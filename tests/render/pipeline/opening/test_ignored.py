@@ -80,8 +80,27 @@ def test_ignored_output_is_an_error_until_the_hint_is_followed(repo: Repository,
         assert f"`{rule}`" in error["message"]
         assert "line 2" in error["message"]
     assert tree(repo.path / "rendered") == before
-    repo.write({".gitignore": "\n".join([rule, *error["hint"].split("`")[1::2]])})
+    *lines, _ = error["hint"].split("`")[1::2]
+    repo.write({".gitignore": "\n".join([rule, *lines])})
     repo.render()
+
+
+def test_hint_about_ignored_output_exposes_nothing_else(repo: Repository, tmp_path: Path) -> None:
+    git(repo.path, "rm", "-r", "--quiet", "rendered")
+    (tmp_path / ".gitignore").write_text("**/rendered/\n")
+    repo.write({"chart/rendered/secret.yaml": "", "rendered/.env": ""})
+    # No rule for the whole output directory could leave this file ignored.
+    (error,) = repo.run("render").errors
+    assert ("`rendered/.env`" in error["hint"], "`!" in error["hint"]) == (True, False)
+
+    repo.write({"rendered/.env": None})
+    (error,) = repo.run("render").errors
+    *lines, file = error["hint"].split("`")[1::2]
+    with (tmp_path / file).open("a") as rules:
+        rules.write("\n".join(lines))
+    repo.render()
+    git(tmp_path, "add", ".")
+    assert git(repo.path, "ls-files", "chart") == ""
 
 
 @pytest.mark.parametrize(
