@@ -9,9 +9,11 @@ from typing import Any
 import pytest
 import yaml
 
-from tests.bases.kustomize import COMPONENTS, build, build_component, kustomizations
+from tests.bases.kustomize import COMPONENTS, REPO_SERVER, build, build_component, kustomizations
 from tests.running import run
 from tests.support import REPOSITORY
+
+_SIDECARS = ("kustomize/argocd-cmp", "kustomize/argocd-cmp-next")
 
 
 @pytest.mark.parametrize("directory", kustomizations("Kustomization"))
@@ -55,10 +57,22 @@ def sidecar(plugin: dict[str, Any]) -> Any:
     return next(container for container in containers if container["name"] == "kagent-render")
 
 
-def test_sidecar_is_added_to_the_repo_server(plugin: dict[str, Any]) -> None:
-    pod = plugin["Deployment"]["spec"]["template"]["spec"]
-    assert {container["name"] for container in pod["containers"]} == {"argocd-repo-server", "kagent-render"}
-    assert pod["automountServiceAccountToken"] is False
+@pytest.mark.parametrize("component", _SIDECARS)
+def test_sidecar_is_only_appended_to_the_repo_server(component: str, tmp_path: Path) -> None:
+    (deployment,) = (item for item in build_component(component, tmp_path) if item["kind"] == "Deployment")
+    pod, before = deployment["spec"]["template"]["spec"], REPO_SERVER["spec"]["template"]["spec"]
+    assert pod["containers"].pop()["name"].startswith("kagent-render")
+    del pod["volumes"][len(before["volumes"]) :]
+    assert pod == before
+
+
+@pytest.mark.parametrize("component", _SIDECARS)
+def test_sidecar_without_a_repo_server_fails_the_build(
+    component: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setitem(COMPONENTS, component, REPO_SERVER | {"metadata": {"name": "argo-cd-repo-server"}})
+    with pytest.raises(AssertionError, match="argocd-repo-server"):
+        build_component(component, tmp_path)
 
 
 def test_sidecar_is_unprivileged(sidecar: Any) -> None:

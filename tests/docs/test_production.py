@@ -81,11 +81,11 @@ def test_patches_open_only_their_ports(platform: list[Any], tmp_path: Path) -> N
 def test_resources_table(platform: list[Any]) -> None:
     specs = {manifest["kind"]: manifest.get("spec") for manifest in platform}
     server, pool = specs["Deployment"], specs["WorkerPool"]
-    sidecar = yaml.safe_load(read_page("kustomize/argocd-cmp/sidecar.yaml"))["spec"]
+    sidecar = yaml.safe_load(read_page("kustomize/argocd-cmp/sidecar.yaml"))[0]["value"]
     containers = {
         "The server": server["template"]["spec"]["containers"][0],
         "A Substrate worker": pool["template"],
-        "The Argo CD plugin": sidecar["template"]["spec"]["containers"][0],
+        "The Argo CD plugin": sidecar,
     }
     rows = {row["Container"]: row for row in read_table(_SIZING)}
     assert rows.keys() == containers.keys()

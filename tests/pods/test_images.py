@@ -52,6 +52,7 @@ def test_sidecar_runs_the_plugin_commands(tmp_path: Path) -> None:
     def run(*command: str, status: int = 0) -> str:
         return shell(f"{execute} env --chdir /tmp/agents {shlex.join(command)}", status=status)
 
+    assert run("ls", "/var/run/secrets/kubernetes.io/serviceaccount") == ""
     plugin = yaml.safe_load(run("cat", "/home/argocd/cmp-server/config/plugin.yaml"))["spec"]
     assert json.loads(run(*plugin["parameters"]["dynamic"]["command"]))
     generated = yaml.safe_load_all(run(*plugin["generate"]["command"]))
