@@ -1,4 +1,4 @@
-# Apply these by hand, so that pruning can never delete them and their Secrets.
+# Create these by hand, so that pruning can never delete them and their Secrets.
 apiVersion: v1
 kind: Namespace
 metadata:

@@ -71,7 +71,7 @@ def test_hooks_run_once_on_every_commit() -> None:
 
 
 def test_shows_hook_commands() -> None:
-    assert f"exec {_HOOKS[0]['entry']}\n" in _text(".git/hooks/pre-commit")
+    assert f"\n{_HOOKS[0]['entry']} || exit\n" in _text(".git/hooks/pre-commit")
     assert f"`{_HOOKS[1]['entry']}`" in _PAGE
 
 

@@ -54,6 +54,49 @@ def test_every_commit_reaches_new_instances(
         Story(argocd.cluster, repository, server, argocd.sync).tell()
 
 
+def _deploy_plain_directory(argocd: ArgoCD, repository: Path, **directory: object) -> None:
+    """Sync the top of a repository as a team does that has no kustomization."""
+    project, application = read_example("argocd/project.yaml"), read_example("argocd/agents.yaml")
+    del project["spec"]["namespaceResourceWhitelist"]
+    application["spec"]["source"] |= {"path": ".", "directory": directory}
+    argocd.deploy(repository, project, application)
+
+
+def _format_object(kind: str, name: str) -> bytes:
+    metadata = {"namespace": "agent-team", "name": name}
+    return yaml.safe_dump({"apiVersion": "v1", "kind": kind, "metadata": metadata}).encode()
+
+
+def test_documented_exclusions_keep_our_files_out_of_a_recursive_sync(argocd: ArgoCD, tmp_path: Path) -> None:
+    (block,) = (block for block in code_blocks(read_page("docs/guides/locks.md")) if "recurse" in block.text)
+    ours = [
+        "kagent-render.yaml",
+        "rendered/shop/agent/clerk/revision.lock.yaml",
+        ".kagent/external/model.yaml",
+    ]
+    files = {path: _format_object("ConfigMap", f"ours-{number}") for number, path in enumerate(ours)}
+    commit_files(tmp_path, {**files, "agents/clerk.yaml": _format_object("ConfigMap", "clerk")})
+    _deploy_plain_directory(argocd, tmp_path, **yaml.safe_load(block.text)["directory"])
+    argocd.sync()
+    assert [resource["name"] for resource in argocd.read()["status"]["resources"]] == ["clerk"]
+
+
+def test_documented_annotations_keep_the_secret_that_a_chart_drops(argocd: ArgoCD, tmp_path: Path) -> None:
+    files = {kind: _format_object(kind, "kagent-openai") for kind in ("ConfigMap", "Secret")}
+    commit_files(tmp_path, {f"{kind}.yaml": text for kind, text in files.items()})
+    _deploy_plain_directory(argocd, tmp_path, recurse=True)
+    argocd.sync()
+    blocks = code_blocks(read_page("docs/guides/existing-kagent.md"), "sh")
+    (command,) = (block.text for block in blocks if block.text.startswith("kubectl annotate"))
+    arguments = command.replace("\\\n", "").replace("--namespace kagent", "--namespace agent-team").split()
+    argocd.cluster.run_kubectl(*arguments[1:])
+
+    (tmp_path / "Secret.yaml").unlink()
+    commit_files(tmp_path, {"next.yaml": _format_object("ConfigMap", "next")})
+    argocd.sync()
+    argocd.cluster.run_kubectl("get", "secret", "kagent-openai", "--namespace=agent-team")
+
+
 def list_agents(argocd: ArgoCD) -> dict[str, str]:
     """Return the UID of each PreparedRevision, by its agent's name."""
     items = argocd.cluster.request("GET", "/apis/render.kagent.dev/v1alpha1/preparedrevisions").value["items"]
