@@ -19,6 +19,8 @@ from tests.review.locks.projects import Objects, compare, load_project, patch
 MODEL = load_project("default")["ModelConfig/model"]
 PROMPT = load_project("default")["AgentTemplate/clerk"]["systemPrompt"]
 ADMIN = [{"name": "X-Role", "value": "admin"}]
+PIN = {"description": "A tool.", "inputSchema": {"type": "object"}}
+SAME = "no setting differs"
 
 
 def build_server(name: str, **fields: object) -> Objects:
@@ -209,6 +211,72 @@ def test_pinned_server_is_compared_once_and_only_for_the_tools_that_move(
     assert compared.count(("old", "new")) == 1
 
 
+def use_server(name: str, selected: list[str] | None, pinned: list[str], **fields: object) -> Objects:
+    """Return a project whose agent has the same server under any name."""
+    server = {f"RemoteMCPServer/{name}": build_server("wiki", **fields)["RemoteMCPServer/wiki"]}
+    pins = {f"ToolPin/{name}": dict.fromkeys(pinned, PIN)} if pinned else {}
+    return load_project("v1", server, pins, bind(**{name: selected}))
+
+
+@pytest.mark.parametrize(
+    ("selected", "pinned", "is_same"),
+    [
+        (["list"], ["list"], True),
+        (None, ["list", "wipe"], False),
+        (["wipe"], ["wipe"], False),
+        (["wipe"], [], False),
+    ],
+    ids=["plain rename", "one more pinned tool", "another pinned tool", "lost pin"],
+)
+def test_renamed_server_is_called_the_same_only_with_the_same_pins(
+    selected: list[str] | None, pinned: list[str], is_same: bool
+) -> None:
+    review = compare(use_server("old", ["list"], ["list"]), use_server("new", selected, pinned))
+    for text in (to_text(review), format_markdown(review, 65_536), format_html(review)):
+        assert "compared with" in text
+        assert (SAME in " ".join(text.split())) == is_same
+    for edit in review_to_json(review)["edits"]:
+        if edit["field"] == "pinned.wipe":
+            assert [text["note"] for text in edit["patches"]] == ["the whole text, so every line has a +"]
+
+
+@pytest.mark.parametrize("name", ["cashier", "porter"])
+def test_server_is_not_called_the_same_if_it_differs_for_one_of_its_agents(name: str) -> None:
+    def use(server: str, selected: list[str]) -> Objects:
+        tools = bind(**{server: selected})["AgentTemplate/clerk tools"]
+        template = {"modelConfig": {"name": "model"}, "systemPrompt": "Carry.", "tools": tools}
+        agent = {"harnessRef": {"name": "runtime"}, "template": {"inline": template}}
+        return patch(use_server(server, ["list"], ["list", "wipe"]), {f"Agent/{name}": agent})
+
+    blocks = compare(use("old", ["list"]), use("new", ["list", "wipe"])).blocks
+    (block,) = (block for block in blocks if block.compared_with)
+    assert (len(block.agents), block.heading) == (2, "RemoteMCPServer shop/new, compared with shop/old")
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "is_same"),
+    [("dev/till", "prod/till", False), ("shop/till", "prod/till", False), ("dev/till", "dev/cash", True)],
+)
+def test_server_is_called_the_same_only_in_the_same_namespace(old: str, new: str, is_same: bool) -> None:
+    def use(address: str) -> Objects:
+        namespace, name = address.split("/")
+        project = load_project("v0")
+        reference = {"kind": "RemoteMCPServer", "namespace": namespace, "name": name, "toolNames": ["pay"]}
+        server = project["RemoteMCPServer/till"] | {"allowedNamespaces": {"from": "All"}}
+        tools = [{"type": "McpServer", "mcpServer": reference}]
+        edits = {f"RemoteMCPServer/{address}": server, "Agent/clerk declarative tools": tools}
+        return patch(project, {"RemoteMCPServer/till": None}, edits)
+
+    (block,) = (block for block in compare(use(old), use(new)).blocks if block.compared_with)
+    assert block.heading.endswith(SAME) == is_same
+
+
+def test_external_objects_are_never_called_the_same() -> None:
+    review = compare(*(use_server(name, ["list"], [], external=True) for name in ("old", "new")))
+    (block,) = (block for block in review.blocks if block.compared_with)
+    assert block.heading.endswith("compared with shop/old")
+
+
 def test_renamed_plugin_is_compared() -> None:
     base = load_project("plugins", {"AgentPlugin/freeze imagePullPolicy": "Never"})
     renamed = base["AgentPlugin/freeze"] | {"imagePullPolicy": "Always"}
@@ -302,7 +370,7 @@ def test_copy_of_a_sub_agent_that_is_also_a_new_agent_marks_only_its_differences
         "  systemPrompt",
         "  harness: runtime",
     ]
-    assert to_text(review).count("# the whole text, not a difference") == 1
+    assert to_text(review).count("# the whole text, so every line has a +") == 1
     assert format_verdict(review).startswith("To read: 1 prompt and ")
 
 
@@ -328,6 +396,7 @@ def test_skills_are_compared_if_their_texts_are_alike(old: str, new: str | None,
     review = compare(use_skill("old", {"SKILL.md": old}), use_skill("new", {"SKILL.md": new}))
     assert bool(list_comparisons(review)) == is_compared
     assert f"+{new}" in to_text(review)
+    assert not any(SAME in block.heading for block in review.blocks)
     assert format_verdict(review).startswith("To read: 1 skill and 1 other edit ")
 
 
