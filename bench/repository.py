@@ -43,7 +43,7 @@ spec:
 apiVersion: api.kagent.dev/v1alpha3
 kind: ModelConfig
 metadata: {{namespace: {namespace}, name: default-model}}
-spec: {{provider: OpenAI, model: gpt-5-mini, apiKeySecret: model-credentials, apiKeySecretKey: token}}
+spec: {{provider: OpenAI, model: gpt-6-luna, apiKeySecret: model-credentials, apiKeySecretKey: token}}
 """
 
 _AGENT = """\

@@ -37,11 +37,14 @@ _OBJECTS: Final = {
 _USUAL_CHART_NAMESPACE: Final = "kagent"
 
 CHART_MODEL: Final = {
-    "model": "gpt-4.1-mini",
+    "model": "gpt-6-luna",
     "apiKeySecret": "kagent-openai",
     "apiKeySecretKey": "OPENAI_API_KEY",
 }
-"""The spec of the ModelConfig that kagent's chart installs by default, as of 0.10."""
+"""The spec with which a local run stands in for the ModelConfig that kagent's chart installs by default.
+
+The Secret is that of the chart, as of 0.10. The model is OpenAI's successor to the chart's, which it retires.
+"""
 
 
 def is_in_chart(key: ObjectKey) -> bool:

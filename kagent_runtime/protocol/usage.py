@@ -3,7 +3,7 @@
 One task can make many requests to several models. `Usage` adds up their token counts, and merges those that
 sub-agents report. The payload has the totals at the top, and the same counters for each model:
 
-    {"inputTokens": 120, ..., "models": [{"model": "gpt-5", "inputTokens": 120, ...}]}
+    {"inputTokens": 120, ..., "models": [{"model": "gpt-6-luna", "inputTokens": 120, ...}]}
 """
 
 from __future__ import annotations

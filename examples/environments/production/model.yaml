@@ -3,4 +3,4 @@ kind: ModelConfig
 metadata:
   name: model
 spec:
-  model: gpt-5
+  model: gpt-6.1-sol

@@ -22,7 +22,7 @@ def test_rollback_keeps_a_later_edit_of_the_same_agent(tmp_path: Path) -> None:
     repo.commit()
     for path, old, new in (
         ("base/prompt.md", "orders.", "orders. Apologize if a delivery is late."),
-        ("production/model.yaml", "gpt-5", "gpt-6"),
+        ("production/model.yaml", "gpt-6.1-sol", "gpt-6.2-sol"),
     ):
         repo.write({path: (repo.path / path).read_text().replace(old, new)})
         assert repo.run("render").status == 0
@@ -34,6 +34,6 @@ def test_rollback_keeps_a_later_edit_of_the_same_agent(tmp_path: Path) -> None:
     assert repo.run("render").status == 0
 
     (lock,) = repo.path.glob("production/rendered/**/revision.lock.yaml")
-    assert ("gpt-6" in lock.read_text(), "Apologize" in lock.read_text()) == (True, False)
+    assert ("gpt-6.2-sol" in lock.read_text(), "Apologize" in lock.read_text()) == (True, False)
     assert len(list(repo.path.glob("production/rendered/**/actortemplates/*"))) == 1
     assert repo.run("check").status == 0

@@ -4,7 +4,7 @@ metadata:
   name: model
 spec:
   provider: OpenAI
-  model: gpt-5-mini
+  model: gpt-6.1-terra
 ---
 apiVersion: kagent.dev/v1alpha2
 kind: AgentTemplate

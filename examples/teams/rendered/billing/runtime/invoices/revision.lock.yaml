@@ -28,7 +28,7 @@ spec:
   models:
     model:
       provider: OpenAI
-      model: gpt-5-mini
+      model: gpt-6.1-terra
   sandboxes:
     /:
       reaches:
@@ -41,5 +41,5 @@ spec:
         https://api.openai.com:443: ModelConfig/model
   digests:
     /:
-      actorTemplate: invoices-runtime-c307c536ba55@sha256:1e5b7e4a3fbc6dfee5a9a257a99ce3adfdf495b778eac108d94c9cde26aae15e
-  revision: sha256:9bd5a0a3c6c60d5943f470eb548db3bd7d95c9e157fe47a15ee6b368528161f1
+      actorTemplate: invoices-runtime-4e0df530781c@sha256:b8fc2ec7fad11a0b3d762286b2cdd7e0723c057752a764f9edd8adb672857681
+  revision: sha256:416084d1a1038c98edd58992c73ce15569498dbcd8dbfc688cb2505f088fdbf8

@@ -28,7 +28,7 @@ spec:
   models:
     model:
       provider: OpenAI
-      model: gpt-5-mini
+      model: gpt-6.1-terra
   sandboxes:
     /:
       reaches:
@@ -41,5 +41,5 @@ spec:
         https://api.openai.com:443: ModelConfig/model
   digests:
     /:
-      actorTemplate: helpdesk-runtime-cdee3e0e5512@sha256:8616a190d6c58a2f16adca13edbe77059f46e788d1c561118a895512f0b1037d
-  revision: sha256:9a5770cf3fd4ba8c75b8429330f9b4d40e1f3c4bf40774585a778e551421233b
+      actorTemplate: helpdesk-runtime-192479df5b97@sha256:57d3334f3b5158536f48f46ebb9feb42da816c57f778e4c7d5dbd63f43d3c9d5
+  revision: sha256:28eb2f681061723e7fe105ad62bc21888ae9bae4185d1933f9e1eb84ebca89f8

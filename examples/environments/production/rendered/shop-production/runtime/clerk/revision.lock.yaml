@@ -32,7 +32,7 @@ spec:
   models:
     model:
       provider: OpenAI
-      model: gpt-5
+      model: gpt-6.1-sol
       apiKeySecret: openai # pragma: allowlist secret
       apiKeySecretKey: token # pragma: allowlist secret
   configMaps:
@@ -49,5 +49,5 @@ spec:
         https://api.openai.com:443: ModelConfig/model
   digests:
     /:
-      actorTemplate: clerk-runtime-e4c7a6851a97@sha256:8bcb71fdaf6d09b81b1e39db181d25cf67203c919f81308b3b254ff7ea2a37cc
-  revision: sha256:594b603c5a27bc09d238b50382538596cac833bb9ce815ac3f160d80171d77bd
+      actorTemplate: clerk-runtime-c54d817f245a@sha256:37fef85004b5a69207f54a6e79b0558ff520d83be7ca614e34853d52761a7265
+  revision: sha256:0c679940b512b36c4b5729c0834fd9d03aa67d97e9893607d74076232a509b07

@@ -32,7 +32,7 @@ spec:
   models:
     model:
       provider: OpenAI
-      model: gpt-5-mini
+      model: gpt-6.1-terra
       apiKeySecret: openai # pragma: allowlist secret
       apiKeySecretKey: token # pragma: allowlist secret
   configMaps:
@@ -49,5 +49,5 @@ spec:
         https://api.openai.com:443: ModelConfig/model
   digests:
     /:
-      actorTemplate: clerk-runtime-0d0afb78a1d6@sha256:b0ebf444046c7ddebc6aef3a6888cb33d1e5c53c70fe10f6f6a90ec60cd14e81
-  revision: sha256:46b6a7aad67b0ecb227fa8afddfc5cd11e5e193e36119468219d96f5f2ba1169
+      actorTemplate: clerk-runtime-0baa7ed43b35@sha256:0ec7d59551a0ba5d7dccbc16fec880d322a3b5140406bcacce3031f3a4a22309
+  revision: sha256:f2fb102e04ab294be702fa2ae77cd65e04cd6149986424f11c5a2aa78390d84c

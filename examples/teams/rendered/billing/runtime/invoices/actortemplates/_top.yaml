@@ -1,14 +1,14 @@
 apiVersion: render.kagent.dev/v1alpha1
 kind: PreparedActorTemplate
 metadata:
-  name: invoices-runtime-c307c536ba55
+  name: invoices-runtime-4e0df530781c
   namespace: billing
   annotations:
     kustomize.toolkit.fluxcd.io/substitute: disabled
 spec:
   metadata:
     atespace: billing
-    name: invoices-runtime-c307c536ba55
+    name: invoices-runtime-4e0df530781c
   workerSelector:
     matchLabels:
       kagent.dev/worker-pool-name: standard
@@ -42,7 +42,7 @@ spec:
         - name: GIT_SSL_CAINFO
           value: /run/kagent/egress/trust-bundle.pem
         - name: KAGENT_CONFIG_JSON
-          value: '{"model":{"type":"openai","model":"gpt-5-mini","base_url":"","key_variable":"OPENAI_API_KEY"},"description":"","instruction":"Explain invoices to customers.","stream":true,"name":"invoices"}'
+          value: '{"model":{"type":"openai","model":"gpt-6.1-terra","base_url":"","key_variable":"OPENAI_API_KEY"},"description":"","instruction":"Explain invoices to customers.","stream":true,"name":"invoices"}'
         - name: KAGENT_AGENT_CARD_JSON
           value: '{"name":"invoices","description":"","supportedInterfaces":[{"url":"http://127.0.0.1:80","protocolBinding":"GRPC","protocolVersion":"1.0"}],"version":"v1","capabilities":{"streaming":true},"defaultInputModes":["text","image/png","image/jpeg","image/gif","image/webp","application/pdf"],"defaultOutputModes":["text"],"skills":[]}'
       wakeupProbe:

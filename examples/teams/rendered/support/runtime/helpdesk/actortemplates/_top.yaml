@@ -1,14 +1,14 @@
 apiVersion: render.kagent.dev/v1alpha1
 kind: PreparedActorTemplate
 metadata:
-  name: helpdesk-runtime-cdee3e0e5512
+  name: helpdesk-runtime-192479df5b97
   namespace: support
   annotations:
     kustomize.toolkit.fluxcd.io/substitute: disabled
 spec:
   metadata:
     atespace: support
-    name: helpdesk-runtime-cdee3e0e5512
+    name: helpdesk-runtime-192479df5b97
   workerSelector:
     matchLabels:
       kagent.dev/worker-pool-name: standard
@@ -42,7 +42,7 @@ spec:
         - name: GIT_SSL_CAINFO
           value: /run/kagent/egress/trust-bundle.pem
         - name: KAGENT_CONFIG_JSON
-          value: '{"model":{"type":"openai","model":"gpt-5-mini","base_url":"","key_variable":"OPENAI_API_KEY"},"description":"","instruction":"Answer questions about orders.","stream":true,"name":"helpdesk"}'
+          value: '{"model":{"type":"openai","model":"gpt-6.1-terra","base_url":"","key_variable":"OPENAI_API_KEY"},"description":"","instruction":"Answer questions about orders.","stream":true,"name":"helpdesk"}'
         - name: KAGENT_AGENT_CARD_JSON
           value: '{"name":"helpdesk","description":"","supportedInterfaces":[{"url":"http://127.0.0.1:80","protocolBinding":"GRPC","protocolVersion":"1.0"}],"version":"v1","capabilities":{"streaming":true},"defaultInputModes":["text","image/png","image/jpeg","image/gif","image/webp","application/pdf"],"defaultOutputModes":["text"],"skills":[]}'
       wakeupProbe:

@@ -1,14 +1,14 @@
 apiVersion: render.kagent.dev/v1alpha1
 kind: PreparedActorTemplate
 metadata:
-  name: clerk-runtime-e4c7a6851a97
+  name: clerk-runtime-c54d817f245a
   namespace: shop-production
   annotations:
     kustomize.toolkit.fluxcd.io/substitute: disabled
 spec:
   metadata:
     atespace: shop-production
-    name: clerk-runtime-e4c7a6851a97
+    name: clerk-runtime-c54d817f245a
   workerSelector:
     matchLabels:
       kagent.dev/worker-pool-name: agents
@@ -42,7 +42,7 @@ spec:
         - name: GIT_SSL_CAINFO
           value: /run/kagent/egress/trust-bundle.pem
         - name: KAGENT_CONFIG_JSON
-          value: '{"model":{"type":"openai","model":"gpt-5","base_url":"","key_variable":"KAGENT_CREDENTIAL_333FDBDF6C163832"},"description":"","instruction":"Help with orders.\n","stream":true,"name":"clerk"}'
+          value: '{"model":{"type":"openai","model":"gpt-6.1-sol","base_url":"","key_variable":"KAGENT_CREDENTIAL_333FDBDF6C163832"},"description":"","instruction":"Help with orders.\n","stream":true,"name":"clerk"}'
         - name: KAGENT_AGENT_CARD_JSON
           value: '{"name":"clerk","description":"","supportedInterfaces":[{"url":"http://127.0.0.1:80","protocolBinding":"GRPC","protocolVersion":"1.0"}],"version":"v1","capabilities":{"streaming":true},"defaultInputModes":["text","image/png","image/jpeg","image/gif","image/webp","application/pdf"],"defaultOutputModes":["text"],"skills":[]}'
       wakeupProbe:

@@ -1,14 +1,14 @@
 apiVersion: render.kagent.dev/v1alpha1
 kind: PreparedActorTemplate
 metadata:
-  name: clerk-runtime-0d0afb78a1d6
+  name: clerk-runtime-0baa7ed43b35
   namespace: shop-staging
   annotations:
     kustomize.toolkit.fluxcd.io/substitute: disabled
 spec:
   metadata:
     atespace: shop-staging
-    name: clerk-runtime-0d0afb78a1d6
+    name: clerk-runtime-0baa7ed43b35
   workerSelector:
     matchLabels:
       kagent.dev/worker-pool-name: agents
@@ -42,7 +42,7 @@ spec:
         - name: GIT_SSL_CAINFO
           value: /run/kagent/egress/trust-bundle.pem
         - name: KAGENT_CONFIG_JSON
-          value: '{"model":{"type":"openai","model":"gpt-5-mini","base_url":"","key_variable":"KAGENT_CREDENTIAL_E1417B6672D321D5"},"description":"","instruction":"Help with orders.\n","stream":true,"name":"clerk"}'
+          value: '{"model":{"type":"openai","model":"gpt-6.1-terra","base_url":"","key_variable":"KAGENT_CREDENTIAL_E1417B6672D321D5"},"description":"","instruction":"Help with orders.\n","stream":true,"name":"clerk"}'
         - name: KAGENT_AGENT_CARD_JSON
           value: '{"name":"clerk","description":"","supportedInterfaces":[{"url":"http://127.0.0.1:80","protocolBinding":"GRPC","protocolVersion":"1.0"}],"version":"v1","capabilities":{"streaming":true},"defaultInputModes":["text","image/png","image/jpeg","image/gif","image/webp","application/pdf"],"defaultOutputModes":["text"],"skills":[]}'
       wakeupProbe:
