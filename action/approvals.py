@@ -24,6 +24,11 @@ from action.runner import (
     is_rerun,
 )
 
+CODING_AGENTS = frozenset({"Copilot", "copilot-swe-agent[bot]", "Claude", "Codex"})
+"""The logins of the bots that GitHub runs when a person asks for a change. Copilot has two."""
+WEB_COMMITTER = "web-flow"
+"""The committer of what GitHub itself commits and signs."""
+
 
 class Label(NamedTuple):
     """Who added the approval label, and when. Times are in UTC, as `2026-01-31T09:00:00Z`."""
@@ -146,17 +151,42 @@ class Approvals:
         """Return whether a user's label counts."""
         if self._inputs.author_may_approve:
             return True
-        author = get(pull, "user", "login")
-        authors = {author}
+        opener = get(pull, "user", "login")
+        try:
+            authors = self._list_authors(pull)
+        except ApiError as error:
+            annotate("warning", f"the label does not count, because the authors are unknown: {error}")
+            return False
+        # A coding agent always works for someone, who may be the one that added the label.
+        if opener in CODING_AGENTS and not authors - CODING_AGENTS - {WEB_COMMITTER, ""}:
+            annotate("warning", f"the label does not count; assign whoever asked {opener}, and add it again")
+            return False
+        return bool(opener and login) and login not in authors
+
+    def _list_authors(self, pull: Json) -> set[str]:
+        """Return the logins of all who count as authors of a pull request, or raise `ApiError`."""
+        opener = get(pull, "user", "login")
+        authors = {opener}
+        if get(pull, "user", "type") != "Bot" and not opener.endswith("[bot]"):
+            return authors
         # Whoever commits to a bot's pull request is its real author. "Update branch" only adds a merge.
-        if author.endswith("[bot]"):
-            try:
-                for commit in self._github.list_all(f"pulls/{pull['number']}/commits"):
-                    if len(get(commit, "parents")) < 2:
-                        authors.update(get(commit, role, "login") for role in ("author", "committer"))
-            except ApiError:
-                return False
-        return bool(author and login) and login not in authors
+        for commit in self._github.list_all(f"pulls/{pull['number']}/commits"):
+            if len(get(commit, "parents")) < 2:
+                authors.update(get(commit, role, "login") for role in ("author", "committer"))
+        if authors.isdisjoint(CODING_AGENTS):
+            return authors
+        # So is whoever sets a coding agent to work on it. Commits name that person as a co-author, but a
+        # force push can change them, and nobody can change an event. GitHub does not document this one.
+        events = self._github.list_all(f"issues/{pull['number']}/events")
+        for entry in events:
+            if entry.get("event") == "copilot_work_started":
+                authors.add(get(entry, "actor", "login"))
+        # A coding agent also assigns its pull request to that person, who can unassign themselves later.
+        # Other bots, such as Renovate, assign reviewers.
+        if opener in CODING_AGENTS:
+            authors.update(get(user, "login") for user in get(pull, "assignees"))
+            authors.update(get(entry, "assignee", "login") for entry in events)
+        return authors
 
     def read_approval(self, pull: Json) -> Record:
         """Return what any job for this `path` has approved in a pull request, or raise `ApiError`."""

@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import os
 import re
+import shutil
 import subprocess
 from contextlib import suppress
 from datetime import UTC, datetime
@@ -58,10 +59,18 @@ class GitHub:
         if queued := re.search(r"/pr-(\d+)-\w+$", get(event, "merge_group", "head_ref")):
             return self.read_pull(int(queued[1]))
         # Ask GitHub, because anyone can write `(#12)` in a commit message.
-        for pull in self.list_all(f"commits/{commit}/pulls"):
-            if pull.get("merged_at") and f"refs/heads/{get(pull, 'base', 'ref')}" == event.get("ref"):
-                return pull
+        pulls = self.list_all(f"commits/{commit}/pulls")
+        # In a stack, `base` is the pull request below, and only `stack` names the branch that gets them all.
+        for target in (("base", "ref"), ("stack", "base", "ref")):
+            for pull in pulls:
+                if pull.get("merged_at") and f"refs/heads/{get(pull, *target)}" == event.get("ref"):
+                    return pull
         return {}
+
+
+def has_cli() -> bool:
+    """Return whether `gh` is installed. GitHub's image for self-hosted runners lacks it."""
+    return shutil.which("gh") is not None
 
 
 def get(value: Any, *keys: str) -> Any:

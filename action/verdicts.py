@@ -13,7 +13,7 @@ from typing import NamedTuple
 from action.approvals import Approvals, Label, Record
 from action.diff import MAX_FINDINGS, Review, describe, name_commit, review_commits
 from action.git import git, resolve
-from action.github import ApiError, GitHub, Json, get, now
+from action.github import ApiError, GitHub, Json, get, has_cli, now
 from action.runner import (
     Inputs,
     annotate,
@@ -42,6 +42,8 @@ class _Merge(NamedTuple):
 
 def judge_pull_request(review: Review, report: str, event: Json, inputs: Inputs) -> Verdict:
     """Apply the label to what the comment showed until now, and then show this review there."""
+    if not has_cli():
+        annotate("warning", "cannot comment or read approvals, because the runner has no `gh`; install it")
     github = GitHub(inputs.token)
     approvals = Approvals(github, inputs)
     pull, comment = event["pull_request"], None
@@ -160,9 +162,11 @@ def judge_branch(review: Review, event: Json, inputs: Inputs) -> Verdict:
         ):
             unapproved = set()
     except ApiError as error:
-        lines.append(
-            f"Approvals could not be read, because {error}. Check the job's `permissions`, and rerun it."
-        )
+        if has_cli():
+            cause = f"{error}. Check the job's `permissions`, and rerun it."
+        else:
+            cause = "the runner has no `gh`. Install it, and rerun the job."
+        lines.append(f"Approvals could not be read, because {cause}")
     if unapproved and "merge_group" in event:
         lines.append("**Not approved as merged.** Update the pull request's branch, and approve it again.")
     elif unapproved:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import base64
 import re
+import shutil
 from http.server import BaseHTTPRequestHandler, HTTPServer
 from pathlib import Path
 from threading import Thread
@@ -22,6 +23,119 @@ pytestmark = pytest.mark.server
 def approve(github: GitHub, tool: str = "k8s_get_resources") -> None:
     github.gain(tool)
     assert (github.send("opened"), github.send("labeled", "bob")) == (1, 0)
+
+
+def account(login: str, kind: str = "User") -> Json:
+    return {"login": login, "type": kind}
+
+
+def commit_by(author: Json, committer: Json | None = None, parents: int = 1) -> Json:
+    return {"author": author, "committer": committer or account("web-flow"), "parents": [{}] * parents}
+
+
+ANN, BOB = account("ann"), account("bob")
+COPILOT, RENOVATE = account("Copilot", "Bot"), account("renovate[bot]", "Bot")
+ANN_ASKED = {"event": "copilot_work_started", "actor": ANN}
+ANN_LEFT = [{"event": name, "actor": ANN, "assignee": ANN} for name in ("assigned", "unassigned")]
+
+
+@pytest.mark.parametrize(
+    ("pull", "commits", "events"),
+    [
+        pytest.param({"user": ANN}, [commit_by(BOB)], [], id="opened"),
+        pytest.param({"user": COPILOT}, [commit_by(ANN), commit_by(BOB, parents=2)], [], id="wrote a commit"),
+        pytest.param({"user": account("Helper", "Bot")}, [commit_by(RENOVATE, ANN)], [], id="committed"),
+        pytest.param({"user": {"login": "helper[bot]"}}, [commit_by(ANN)], [], id="bot without a type"),
+        pytest.param({"user": COPILOT}, [commit_by(COPILOT)], [ANN_ASKED], id="asked"),
+        pytest.param({"user": COPILOT, "assignees": [COPILOT, ANN]}, [], [], id="is assigned"),
+        pytest.param({"user": COPILOT, "assignees": [account("cat")]}, [], ANN_LEFT, id="was assigned"),
+        pytest.param({"user": account("Claude", "Bot")}, [], ANN_LEFT, id="asked another agent"),
+        pytest.param(
+            {"user": RENOVATE, "assignees": [BOB]}, [commit_by(COPILOT)], [ANN_ASKED], id="asked for a commit"
+        ),
+    ],
+)
+def test_label_of_an_author_does_not_count(
+    github: GitHub, pull: Json, commits: list[Json], events: list[Json]
+) -> None:
+    github.pull |= pull
+    github.commits += commits
+    github.events += events
+    github.gain()
+    assert (github.send("opened"), github.send("labeled", "ann"), github.relabel("bob")) == (1, 1, 0)
+
+
+def test_assignee_of_renovate_may_approve_after_a_review_by_copilot(github: GitHub) -> None:
+    github.pull |= {"user": RENOVATE, "assignees": [BOB]}
+    github.commits.append(commit_by(RENOVATE))
+    github.events += [{"event": "assigned", "assignee": BOB}, {"event": "copilot_work_started", "actor": BOB}]
+    approve(github)
+
+
+@pytest.mark.parametrize(
+    ("assignees", "refused", "warning"),
+    [
+        ([ANN], "events", "the authors are unknown"),
+        ([ANN], "pulls/1/commits", "the authors are unknown"),
+        ([COPILOT], "^$", "assign whoever asked Copilot"),
+    ],
+)
+def test_no_label_counts_if_the_authors_are_unknown(
+    github: GitHub, assignees: list[Json], refused: str, warning: str
+) -> None:
+    github.pull |= {"user": COPILOT, "assignees": assignees}
+    github.commits.append(commit_by(COPILOT))
+    github.refused = refused
+    github.gain()
+    assert (github.send("opened"), github.send("labeled", "bob")) == (1, 1)
+    assert warning in github.job.log
+
+
+def test_merge_does_not_accept_the_label_of_whoever_asked_copilot(github: GitHub) -> None:
+    github.pull["user"] = COPILOT
+    github.events.append(ANN_ASKED)
+    github.gain()
+    github.send("opened")
+    github.make_event("labeled", "ann")  # Its run is cancelled, so the later ones judge it.
+    assert (github.enqueue(), github.push(github.merge())) == (1, 1)
+
+
+def test_approval_in_a_stack_counts_on_the_branch_that_gets_it(github: GitHub) -> None:
+    approve(github)
+    before = github.merge()
+    on_main = {"base": {"ref": "main"}}
+    for base, stack, status in (
+        ("lower", on_main, 0),
+        ("lower", {"base": {"ref": "release"}}, 1),
+        ("lower", None, 1),
+        ("main", {"base": {"ref": "release"}}, 0),
+    ):
+        github.pull |= {"base": {"ref": base}, "stack": stack}
+        assert github.push(before) == status
+    # Another pull request of the stack contains the same commit, and has no approval.
+    upper = github.pull | {"number": 2, "base": {"ref": "topic"}, "stack": on_main}
+    github.resources[f"commits/{git(github.path, 'rev-parse', 'main')}/pulls"].insert(0, upper)
+    assert github.push(before) == 0
+
+
+def test_runner_without_gh_is_told_so_once(github: GitHub, tmp_path: Path) -> None:
+    programs = tmp_path / "programs"
+    programs.mkdir()
+    for name in ("git", "kagent-render"):
+        (programs / name).symlink_to(str(shutil.which(name, path=github.job.environment["PATH"])))
+    github.job.variables["PATH"] = str(programs)
+
+    def assert_names_gh(status: int, expected: int) -> None:
+        assert (status, github.job.log.count("`gh`")) == (expected, 1)
+        assert "permissions" not in github.job.log + github.job.summary
+
+    github.change("Find out", "Explain")
+    assert_names_gh(github.send("opened"), 0)
+    github.gain()
+    assert_names_gh(github.send("synchronize"), 1)
+    assert_names_gh(github.send("labeled", "bob"), 0)
+    assert_names_gh(github.enqueue(), 1)
+    assert_names_gh(github.push(github.merge()), 1)
 
 
 @pytest.mark.long
