@@ -28,15 +28,18 @@ from sqlalchemy import (
     PrimaryKeyConstraint,
     Table,
     UniqueConstraint,
+    inspect,
 )
 from sqlalchemy.types import NullType
 
 from kagent_apply.store import backups
 from kagent_apply.store.interface import StoreOpenError
-from kagent_apply.store.schema import METADATA
+from kagent_apply.store.schema import METADATA, OWNED_TEMPLATE, PREPARED_REVISION, SERVED_REVISION
 
 _LOGGER: Final = logging.getLogger(__name__)
 _VERSION: Final = re.compile(r"[0-9]+\.[0-9]+\.[0-9]+")
+_DISTINCTIVE_TABLES: Final = frozenset({PREPARED_REVISION.name, SERVED_REVISION.name, OWNED_TEMPLATE.name})
+"""Tables that mark a database as ours. Any application could have one called `task` or `instance`."""
 
 
 class _UniqueKey(NamedTuple):
@@ -48,14 +51,15 @@ def migrate(connection: Connection) -> None:
     """Upgrade and verify the schema in the current transaction, and make a restored backup safe to serve.
 
     Raises:
-        StoreOpenError: The schema is incompatible with this release, or is not what its version says.
+        StoreOpenError: The schema is another application's, is incompatible with this release, or is not what
+            its version says.
     """
     config = Config(attributes={"connection": connection})
     # Alembic's options go through configparser, in which `%` starts an interpolation.
     config.set_main_option("script_location", str(Path(__file__).parent).replace("%", "%%"))
     config.set_main_option("path_separator", "os")
     steps = ScriptDirectory.from_config(config)
-    found = set(MigrationContext.configure(connection).get_current_heads())
+    found = _read_own_versions(connection)
     unknown = found - {step.revision for step in steps.walk_revisions()}
     for version in sorted(unknown):
         _require_compatible(connection, version, str(steps.get_current_head()))
@@ -78,9 +82,29 @@ def migrate(connection: Connection) -> None:
         backups.record_origin(connection)
 
 
+def _read_own_versions(connection: Connection) -> set[str]:
+    """Return the schema's version, or none for a new database. Raise StoreOpenError if it is not ours.
+
+    Every application that uses Alembic keeps its version in a table of the same name. Even if that table is
+    empty, a row of ours would break the application's next migration.
+    """
+    tables = inspect(connection).get_table_names()
+    if "alembic_version" not in tables:
+        return set()
+    if _DISTINCTIVE_TABLES.intersection(tables):
+        versions = set(MigrationContext.configure(connection).get_current_heads())
+        # Another application may have added its row to our table. Our migrations leave only one.
+        if len(versions) <= 1 and all(_VERSION.fullmatch(version) for version in versions):
+            return versions
+    raise StoreOpenError(
+        "another application uses the database's table `alembic_version`, so the database was not changed",
+        "give kagent-apply a database of its own, and point `--store` at that",
+    )
+
+
 def _require_compatible(connection: Connection, theirs: str, ours: str) -> None:
     """Raise StoreOpenError unless the unknown schema `theirs` only adds to `ours`."""
-    if not _VERSION.fullmatch(theirs) or _split_version(theirs) < _split_version(ours):
+    if _split_version(theirs) < _split_version(ours):
         problems = ["this release has no migration for it"]
     elif _split_version(theirs)[0] != _split_version(ours)[0]:
         problems = ["it declares a breaking change"]

@@ -46,23 +46,43 @@ def kind(column: TypeEngine[Any], connection: Connection) -> str:
     return column.compile(connection.dialect).replace("VARCHAR", "TEXT")
 
 
-@pytest.mark.parametrize("version", ["0001", "0006", "9.9.9"])
-def test_unknown_schema_is_rejected_and_unchanged(url: str, tmp_path: Path, version: str) -> None:
+@pytest.mark.parametrize(
+    "versions",
+    [["3f2a9c1d7b44"], ["0001"], ["9.9.9"], ["0.1.0"], ["3f2a9c1d7b44", "ae1027a6acf"], [None], []],
+    ids=str,
+)
+def test_database_of_another_application_is_rejected_and_unchanged(
+    url: str, tmp_path: Path, versions: list[str | None]
+) -> None:
     file = tmp_path / "other.db"
     if url.startswith("sqlite"):
         url = f"sqlite:///{file}"
     with connected(url) as connection:
         connection.execute(text("CREATE TABLE alembic_version (version_num TEXT)"))
-        connection.execute(text("INSERT INTO alembic_version VALUES (:version)"), {"version": version})
+        connection.execute(text("CREATE TABLE task (mine TEXT)"))
+        for version in versions:
+            connection.execute(text("INSERT INTO alembic_version VALUES (:version)"), {"version": version})
     before = file.read_bytes() if url.startswith("sqlite") else None
-    with pytest.raises(StoreOpenError, match=f"incompatible version.*`{version}`"):
+    with pytest.raises(StoreOpenError, match="another application"):
         open_store(url)
-    with pytest.raises(StoreOpenError, match="incompatible version"):
+    with pytest.raises(StoreOpenError, match="another application"):
         check_store(url, tmp_path)
     assert before is None or file.read_bytes() == before
     with connected(url) as connection:
-        assert inspect(connection).get_table_names() == ["alembic_version"]
-        assert connection.scalar(text("SELECT version_num FROM alembic_version")) == version
+        assert sorted(inspect(connection).get_table_names()) == ["alembic_version", "task"]
+        assert list(connection.scalars(text("SELECT version_num FROM alembic_version"))) == versions
+
+
+@pytest.mark.parametrize(
+    "change",
+    ["INSERT INTO alembic_version VALUES ('9.9.9')", "UPDATE alembic_version SET version_num = '0001'"],
+)
+def test_version_of_another_application_in_our_database_is_rejected(url: str, change: str) -> None:
+    open_store(url).close()
+    with connected(url) as connection:
+        connection.execute(text(change))
+    with pytest.raises(StoreOpenError, match="another application"):
+        open_store(url)
 
 
 def test_failed_migration_is_rolled_back(tmp_path: Path) -> None:
