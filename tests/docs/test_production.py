@@ -1,19 +1,32 @@
-"""Check the connections, patches and resources in the planning guide against the shipped manifests."""
+"""Check the connections, patches and resources in the planning guide against the shipped manifests.
+
+Its advice on IPv6 and on PostgreSQL's CA is tried with real servers.
+"""
 
 from __future__ import annotations
 
 import re
 import shutil
+import socket
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
+import httpx
 import pytest
+import trustme
 import yaml
 
+from kagent_apply.store.interface import StoreOpenError
+from kagent_apply.store.sql import check_store
+from tests import postgresql
+from tests.apply.cli.real_server import commit
+from tests.apply.shipped import ShippedSettings
 from tests.bases.kustomize import build
 from tests.docs.markdown import code_blocks, read_page, read_table, sections
-from tests.support import REPOSITORY
+from tests.polling import wait_until
+from tests.ports import free_port
+from tests.support import REPOSITORY, skip_or_fail
 
 pytestmark = pytest.mark.server
 
@@ -76,6 +89,52 @@ def test_patches_open_only_their_ports(platform: list[Any], tmp_path: Path) -> N
     for direction, connection in opened.items():
         assert connection not in list_allowed(platform, direction)
         assert list_allowed(patched, direction) == list_allowed(platform, direction) | {connection}
+
+
+def test_ipv6_variables_open_every_port_to_both_families(tmp_path: Path) -> None:
+    try:
+        socket.create_server(("::1", 0), family=socket.AF_INET6).close()
+    except OSError:
+        pytest.skip("this machine has no IPv6")
+    (block,) = code_blocks(sections(_PAGE, 3)["IPv6"])
+    advised = {entry["name"]: entry["value"] for entry in yaml.safe_load(block.text)}
+    shipped, variables, ports = ShippedSettings(tmp_path), {}, {}
+    for row in _INGRESS:
+        setting = row["Setting"].strip("`").replace("-", "_")
+        name, ports[setting] = f"KAGENT_APPLY_{setting.upper()}", free_port()
+        assert advised[name].endswith(f":{row['Port']}")
+        variables[name] = advised[name].replace(row["Port"], str(ports[setting]))
+        del shipped.values[setting]
+    # `running` passes `--listen`, and a flag overrides its variable.
+    flags = [f"--listen={variables['KAGENT_APPLY_LISTEN']}", "--tools-plaintext"]
+    flags += [f"--repo={commit(tmp_path / 'repository', _EXAMPLE / 'agents')}"]
+    flags += [f"--substrate=dns:///127.0.0.1:{free_port()}", "--substrate-plaintext"]
+    with shipped.serve_on(f"sqlite:///{tmp_path}/store.db", *flags, env=variables) as server:
+        server.until("ready on")
+        for host in ("[::1]", "127.0.0.1"):
+            assert httpx.get(f"http://{host}:{ports['metrics_listen']}/livez").status_code == 200
+            for port in ports.values():
+                socket.create_connection((host.strip("[]"), port)).close()
+
+
+def test_ca_bundle_verifies_postgresql(tmp_path: Path) -> None:
+    ((options, path),) = re.findall(r"`(\?sslmode=verify-full&sslrootcert=)(/\S+)`", _PAGE)
+    if not Path(path).exists():
+        skip_or_fail("this machine does not keep its CA bundle where the image's Debian does")
+    # No public CA signs for a test, so a copy of the bundle gets one more.
+    authority, extended = trustme.CA(), tmp_path / "bundle.crt"
+    extended.write_bytes(Path(path).read_bytes() + authority.cert_pem.bytes())
+    with postgresql.running() as server:
+        identity = server.directory / "identity.pem"
+        authority.issue_cert("127.0.0.1").private_key_and_cert_chain_pem.write_to_path(identity)
+        identity.chmod(0o600)
+        shutil.chown(identity, server.directory.stat().st_uid)
+        for name, value in (("ssl_cert_file", identity), ("ssl_key_file", identity), ("ssl", "on")):
+            server.set(name, str(value))
+        wait_until(lambda: server.execute("SHOW ssl") == [("on",)])
+        check_store(f"{server.url()}{options}{extended}", tmp_path)
+        with pytest.raises(StoreOpenError, match="certificate verify failed"):
+            check_store(f"{server.url()}{options}{path}", tmp_path)
 
 
 def test_resources_table(platform: list[Any]) -> None:
