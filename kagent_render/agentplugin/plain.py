@@ -2,7 +2,7 @@
 
 Container runtimes disagree with each other on how to delete or replace a file, so we do not imitate them.
 We vouch only for an image in which each layer adds ordinary files, directories and links under new names,
-which is what `FROM scratch` and `COPY` produce. The image's JSON documents are checked in `artifacts/oci`.
+which is what `FROM busybox` and `COPY` produce. The image's JSON documents are checked in `artifacts/oci`.
 """
 
 from __future__ import annotations

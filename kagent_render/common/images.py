@@ -27,6 +27,8 @@ _DIGEST: Final = re.compile(r"sha256:[0-9a-f]{64}")
 _DEFAULT_TAG: Final = "latest"
 _MAX_NAME_LENGTH: Final = 255
 _HINT: Final = "write the reference as `registry/repository@sha256:` followed by 64 hex digits"
+_ARCHITECTURE_ALIASES: Final = {"x86_64": "amd64", "x86-64": "amd64", "aarch64": "arm64"}
+"""Other names that containerd accepts for the CPUs of nodes."""
 
 HUB_NAMES: Final = frozenset({"docker.io", "index.docker.io", DOCKER_HUB})
 """Aliases for Docker Hub in references and configuration files."""
@@ -138,3 +140,8 @@ def _parse_repository(text: str, host: str) -> tuple[str, str]:
 
 def _malformed_error(problem: str) -> InvalidImageError:
     return InvalidImageError(f"the reference is malformed: {problem}", _HINT)
+
+
+def normalize_architecture(name: str) -> str:
+    """Return the name that a CPU has in a platform, such as `arm64` for `aarch64`."""
+    return _ARCHITECTURE_ALIASES.get(name.lower(), name.lower())

@@ -10,10 +10,10 @@ import secrets
 from collections.abc import Callable
 from pathlib import Path
 
-import requests
 import trustme
 
 from kagent_local.conformance.model import Call, ModelRequest, Reply, Script, scripted_model
+from kagent_render.common.images import DOCKER_HUB
 from tests.control_plane import ControlPlane
 from tests.docs.markdown import read_page
 from tests.docs.shell import Shell
@@ -22,6 +22,7 @@ from tests.npm import kubernetes_mcp_server
 from tests.render.artifacts.archive.archives import ordinary_tar
 from tests.render.artifacts.git.backend import git_backend
 from tests.render.artifacts.oci.documents import CONFIG, RUNTIME_LABELS, Library
+from tests.render.artifacts.oci.plugin_images import push_busybox
 from tests.render.artifacts.oci.registry import serving_registry
 from tests.servers import Request, serving, tunnel
 from tests.support import TESTS
@@ -125,24 +126,23 @@ def _serve_runtime_image(shell: Shell) -> None:
     library = Library()
     settings = json.dumps({"os": "linux", "config": {"Labels": RUNTIME_LABELS}}).encode()
     layer = library.blob(ordinary_tar({"empty": b""}, "w"))
-    digest = library.image(layer, config=library.blob(settings, CONFIG))["digest"]
+    image = library.image(layer, config=library.blob(settings, CONFIG))
     with serving_registry(directory, directory / "storage") as plain:
-        plain.upload(library, "agent-runtime")
-        manifest, media_type = library.contents[digest]
-        url = f"http://{plain.host}/v2/agent-runtime/manifests/0.1.0"
-        requests.put(url, manifest, headers={"Content-Type": media_type}).raise_for_status()
+        plain.publish(library, image, "agent-runtime:0.1.0")
 
 
 def _serve_registry(shell: Shell) -> Path:
     """Serve `registry.example.com` from a real registry, and return the directory that has its `storage`.
 
     The page reaches the registry through a proxy, so that no random port gets into a manifest or a digest.
+    The same registry answers for Docker Hub.
     """
     directory = shell.home / ".registry"
     (directory / "tls").mkdir(parents=True)
     authority, certificate = trustme.CA(), directory / "server.pem"
     authority.cert_pem.write_to_path(directory / "ca.pem")
-    authority.issue_cert("registry.example.com").private_key_and_cert_chain_pem.write_to_path(certificate)
+    issued = authority.issue_cert("registry.example.com", DOCKER_HUB)
+    issued.private_key_and_cert_chain_pem.write_to_path(certificate)
     tls = f"  tls: {{certificate: {certificate}, key: {certificate}}}\n"
     registry = shell.cleanup.enter_context(serving_registry(directory / "tls", directory / "storage", tls))
 
@@ -156,8 +156,10 @@ def _serve_registry(shell: Shell) -> Path:
 
 
 def _provide_registry_and_builder(shell: Shell) -> None:
-    """Provide an empty registry, and keep Buildah's images out of the user's own storage."""
+    """Provide a registry that has busybox, and keep Buildah's images out of the user's own storage."""
     directory = _serve_registry(shell)
+    with serving_registry(directory, directory / "storage") as plain:
+        push_busybox(plain)
     settings = directory / "storage.conf"
     settings.write_text(
         f'[storage]\ndriver = "vfs"\ngraphroot = "{directory}/images"\nrunroot = "{directory}/run"\n'

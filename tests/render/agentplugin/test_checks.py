@@ -8,6 +8,7 @@ import pytest
 from syrupy.assertion import SnapshotAssertion
 
 from kagent_render.agentplugin.checks import check_agent, check_replaced_entries, report_assumptions
+from kagent_render.agentplugin.compile import compile_agent
 from kagent_render.agentplugin.model import PullFailure
 from kagent_render.agentplugin.status import report_orphans
 from kagent_render.common.diagnostics.model import Diagnostic
@@ -252,9 +253,8 @@ def test_unknown_agent_or_cluster_is_noted_on_the_first_plugin(
     of = agent()
     if not is_known:
         of = replace(of, document=create_stand_in_document(of.ref.api_version, ObjectKey.of(of.ref)))
-    found = list(
-        report_assumptions(compile_plugins(plugin("p"), plugin("q"), of=of, kube_version=kube_version))
-    )
+    compiled = compile_agent(of, [plugin("p"), plugin("q")], kube_version, {}, for_operator=True)
+    found = list(report_assumptions(compiled))
     assert [_summarize(note) for note in found] == [
         ("PluginNotChecked", "info", f"p: {field}") for field in fields
     ]

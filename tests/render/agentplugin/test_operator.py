@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 import yaml
 
-from tests.git_repositories import commit_files, git
+from tests.git_repositories import commit_all, commit_files, git
 from tests.render.agentplugin.platform import (
     DIRECTORY,
     KEEPER,
@@ -99,6 +99,15 @@ def test_authors_metadata_is_kept_and_the_servers_is_not(root: Path) -> None:
     written["annotations"] |= OPT_OUT
     assert output["metadata"] == {"namespace": "ops", "name": "stockout", **written}
     assert "status" not in output
+
+
+def test_review_does_not_call_a_git_repository_a_chat_integration(root: Path) -> None:
+    commit_all(root)
+    integration = "  integration: {repositories: [{forge: lab, repository: acme/prod, role: managed}]}\n"
+    edit(root / "lab.yaml", "  harness:", f"{integration}  harness:")
+    assert render(root).status == 0
+    review = run("diff", "--offline", cwd=root).out
+    assert ("acme/prod" in review, "Git hosts" in review) == (True, True)
 
 
 def test_flux_does_not_rewrite_a_reviewed_value(root: Path) -> None:

@@ -56,6 +56,10 @@ def test_readable_edit_is_a_risk_if_the_image_is_not_plain(problem: str) -> None
     assert judge(lock_agent(image)) == {Rule.UNREVIEWED}
 
 
+def test_shell_for_another_cpu_is_no_risk_of_its_own() -> None:
+    assert judge(lock_agent(replace(pin_image(V2, FILES), shell_architecture="arm64"))) == set()
+
+
 def test_removed_binary_is_no_risk() -> None:
     assert judge(lock_agent(pin_image(V2, EDIT))) == set()
 

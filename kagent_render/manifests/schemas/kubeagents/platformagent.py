@@ -225,7 +225,7 @@ class SlackSpec(OpenModel):
 
 
 class Integration(OpenModel):
-    """Chat integrations."""
+    """Integrations with chat services and Git hosts."""
 
     google_chat: GoogleChatSpec | None = None
     """Settings of Google Chat."""
@@ -239,7 +239,7 @@ class PlatformAgentSpec(OpenModel):
     harness: AgentHarness
     """Cluster and framework settings of the agent."""
     integration: Integration | None = None
-    """Chat integrations."""
+    """Integrations with chat services and Git hosts."""
     deployment: Deployment | None = None
     """Settings of the agent's Deployment."""
 

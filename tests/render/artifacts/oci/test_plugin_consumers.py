@@ -34,6 +34,7 @@ from tests.render.agentplugin.crafted import (
 from tests.render.agentplugin.platform import config_data
 from tests.render.artifacts.oci.containerd import Containerd, running_containerd
 from tests.render.artifacts.oci.documents import CONFIG, Library
+from tests.render.artifacts.oci.plugin_images import BUSYBOX, push_busybox
 from tests.render.artifacts.oci.registry import Buildah, RegistryServer
 from tests.render.team import edit
 from tests.running import run
@@ -55,7 +56,10 @@ def containerd() -> Iterator[Containerd]:
 class Example:
     """The example's project, with only the plugin whose source it has."""
 
-    def __init__(self, root: Path, host: str, buildah: Buildah) -> None:
+    def __init__(self, root: Path, server: RegistryServer, buildah: Buildah) -> None:
+        push_busybox(server)
+        host = server.host
+        self.base = f"{host}/{BUSYBOX}"
         others = shutil.ignore_patterns("rendered", "pubsub*", "stockout*")
         self.root = shutil.copytree(REPOSITORY / "examples/plugins", root, ignore=others)
         self.source, self.image, self._buildah = root / "runbooks", f"{host}/runbooks:v1", buildah
@@ -67,17 +71,21 @@ class Example:
 
     def publish(self, builder: str = "buildah") -> None:
         if builder == "buildah":
-            self._buildah("build", self._buildah.policy, "--tag=runbooks", str(self.source))
+            self._buildah("pull", self._buildah.policy, "--tls-verify=false", self.base)
+            self._buildah("tag", self.base, f"docker.io/{BUSYBOX}")
+            flags = "--pull-never", "--platform=linux/amd64", "--tag=runbooks"
+            self._buildah("build", self._buildah.policy, *flags, str(self.source))
             self._buildah.push("runbooks", self.image)
         else:
             layer = self.root.with_name("layer.tar")
             subprocess.run(["tar", "--mode=a+rX", "-cf", layer, "."], cwd=self.source, check=True)
-            subprocess.run([find_program("crane"), "append", "-f", layer, "-t", self.image], check=True)
+            crane = find_program("crane")
+            subprocess.run([crane, "append", "-b", self.base, "-f", layer, "-t", self.image], check=True)
 
 
 @pytest.fixture
 def example(tmp_path: Path, registry_server: RegistryServer, buildah: Buildah) -> Example:
-    return Example(tmp_path / "project", registry_server.host, buildah)
+    return Example(tmp_path / "project", registry_server, buildah)
 
 
 def read_copy(copy: bytes) -> dict[str, bytes]:
@@ -108,8 +116,10 @@ def test_upgrade_of_the_example_passes_and_is_what_runs(
     assert run("render", "--update-images", cwd=example.root).status == 0
     review = run("diff", "--fail-on=risk", "--output=markdown", "HEAD", cwd=example.root)
     assert (review.status, "tag exists" in review.out) == (0, True)
-    copy = example.root / OUTPUT / "contents/runbooks.yaml"
-    assert read_copy(copy.read_bytes()) == read_mount(containerd.unpack(example.image))
+    copy = read_copy((example.root / OUTPUT / "contents/runbooks.yaml").read_bytes())
+    del copy["/ (omitted: BaseImage)"]
+    base = read_mount(containerd.unpack(example.base))
+    assert base | copy == read_mount(containerd.unpack(example.image))
 
 
 def generate_layer(chance: random.Random) -> bytes:

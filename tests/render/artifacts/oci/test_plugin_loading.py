@@ -29,6 +29,7 @@ from tests.servers import serving
 pytestmark = pytest.mark.usefixtures("fresh_cache")
 
 FOLDED_KEY = "layer\u017f"  # Go takes this long s for an ordinary one.
+MOUNTED = "  pluginInitContainers: false\n"  # The images have no shell.
 
 Publish = Callable[[Library], Json]
 Render = Callable[[Publish], Run]
@@ -39,7 +40,7 @@ def render(tmp_path: Path) -> Iterator[Render]:
     library = Library()
     with serving(library.answer) as server:
         insecure = f"  artifacts: {{oci: {{insecure: ['{server.host}']}}}}\n"
-        (tmp_path / "kagent-render.yaml").write_text(OPERATOR_CONFIG + insecure)
+        (tmp_path / "kagent-render.yaml").write_text(OPERATOR_CONFIG + MOUNTED + insecure)
 
         def render_image(publish: Publish) -> Run:
             image = f"{server.host}/weather@{publish(library)['digest']}"
@@ -136,7 +137,7 @@ def test_image_that_is_not_plain_is_a_risk_and_never_verified(render: Render, tm
     commit_all(tmp_path)
     assert render(image(ROOT + REAL, DECOY)).status == 0
     review = run("diff", "--fail-on=risk", "--output=markdown", "HEAD", cwd=tmp_path)
-    assert (review.status, "replaces a file" in review.out, "FROM scratch" in review.out) == (1, True, True)
+    assert (review.status, "replaces a file" in review.out, "FROM busybox" in review.out) == (1, True, True)
     verified = run("verify", "--strict", cwd=tmp_path)
     assert verified.status == 0
     assert "1 pin not checked" in verified.out + verified.err
