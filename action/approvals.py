@@ -158,7 +158,9 @@ class Approvals:
             annotate("warning", f"the label does not count, because the authors are unknown: {error}")
             return False
         # A coding agent always works for someone, who may be the one that added the label.
-        if opener in CODING_AGENTS and not authors - CODING_AGENTS - {WEB_COMMITTER, ""}:
+        # On Enterprise Server, a person can have a login such as `Claude`.
+        is_from_agent = opener in CODING_AGENTS and get(pull, "user", "type") != "User"
+        if is_from_agent and not authors - CODING_AGENTS - {WEB_COMMITTER, ""}:
             annotate("warning", f"the label does not count; assign whoever asked {opener}, and add it again")
             return False
         return bool(opener and login) and login not in authors

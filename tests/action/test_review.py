@@ -65,6 +65,11 @@ def test_label_of_an_author_does_not_count(
     assert (github.send("opened"), github.send("labeled", "ann"), github.relabel("bob")) == (1, 1, 0)
 
 
+def test_person_with_the_name_of_a_coding_agent_can_get_an_approval(github: GitHub) -> None:
+    github.pull["user"] = account("Claude")
+    approve(github)
+
+
 def test_assignee_of_renovate_may_approve_after_a_review_by_copilot(github: GitHub) -> None:
     github.pull |= {"user": RENOVATE, "assignees": [BOB]}
     github.commits.append(commit_by(RENOVATE))
