@@ -12,7 +12,7 @@ from tests.support import REPOSITORY, find_program
 
 _HEAD = {"apiVersion": "kustomize.config.k8s.io/v1beta1", "kind": "Kustomization"}
 
-REPO_SERVER = {
+REPO_SERVER: dict[str, Any] = {
     "apiVersion": "apps/v1",
     "kind": "Deployment",
     "metadata": {"name": "argocd-repo-server"},
