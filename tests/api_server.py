@@ -81,16 +81,17 @@ class ApiServer(ControlPlane):
         for version in spec["versions"]:
             api_version = f"{spec['group']}/{version['name']}"
             self._paths[api_version, spec["names"]["kind"]] = f"/apis/{api_version}", spec["names"]["plural"]
-        served = [version["name"] for version in spec["versions"] if version["served"]]
-        for version in served:
-            self._await(f"/apis/{spec['group']}/{version}/{spec['names']['plural']}")
+        self._await_served(spec)
         # kubectl finds kinds through discovery, which the server updates in the background.
-        if served:
+        if any(version["served"] for version in spec["versions"]):
             self.await_output(definition["metadata"]["name"], "api-resources", "--output=name")
         return self.await_established(definition["metadata"]["name"])
 
     def delete_definitions(self) -> None:
         """Delete every CustomResourceDefinition and its objects, and wait until they are gone."""
+        # If the server cannot list a new kind's objects yet, its deletion can stall for five minutes.
+        for definition in self.request("GET", _DEFINITIONS).value["items"]:
+            self._await_served(definition["spec"])
         self.request("DELETE", _DEFINITIONS)
         self._await(_DEFINITIONS, lambda response: not response.value["items"])
         shutil.rmtree(self.directory / "cache", ignore_errors=True)  # kubectl's discovery cache
@@ -115,6 +116,11 @@ class ApiServer(ControlPlane):
         command = [str(go_program("fluxapply")), str(self.kubeconfig)]
         result = subprocess.run(command, input=manifests, capture_output=True, text=True, check=False)
         return CommandResult(result.returncode, result.stdout, result.stderr)
+
+    def _await_served(self, spec: Mapping[str, Any]) -> None:
+        for version in spec["versions"]:
+            if version["served"]:
+                self._await(f"/apis/{spec['group']}/{version['name']}/{spec['names']['plural']}")
 
     def _await(
         self, path: str, is_ready: Callable[[ApiResponse], bool] = lambda response: not response.refused

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from tests.fleets import write_fleet_team
-from tests.git_repositories import commit_all, git
+from tests.git_repositories import commit_all
 from tests.render.repository import Repository
 from tests.running import run, tree
 
@@ -80,13 +80,14 @@ def test_our_damaged_files_are_repaired(repo: Repository, damage: Callable[[byte
     assert tree(output) == before
 
 
-def test_init_keeps_its_example_out_of_the_teams_directory(tmp_path: Path) -> None:
+@pytest.mark.parametrize("rule", ["", "rendered/"], ids=["tracked", "ignored"])
+def test_init_keeps_its_example_out_of_the_teams_directory(tmp_path: Path, rule: str) -> None:
     theirs = {"rendered/kustomization.yaml": "resources: []\n", "rendered/notes.md": "Ours.\n"}
-    Repository(tmp_path).write(theirs)
+    Repository(tmp_path).write({**theirs, ".gitignore": rule})
     commit_all(tmp_path)
     assert "`rendered-agents`" in run("init", cwd=tmp_path).err
     assert run("render", "--strict", cwd=tmp_path).status == 0
-    assert git(tmp_path, "status", "--porcelain", "rendered") == ""
+    assert len(tree(tmp_path / "rendered")) == len(theirs)
 
 
 def test_init_uses_a_directory_that_has_only_a_placeholder(tmp_path: Path) -> None:
