@@ -6,6 +6,7 @@ import json
 import shutil
 import subprocess
 from dataclasses import dataclass
+from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from tests.control_plane import CommandResult, ControlPlane
@@ -120,7 +121,10 @@ class ApiServer(ControlPlane):
     def _await_served(self, spec: Mapping[str, Any]) -> None:
         for version in spec["versions"]:
             if version["served"]:
-                self._await(f"/apis/{spec['group']}/{version['name']}/{spec['names']['plural']}")
+                path = f"/apis/{spec['group']}/{version['name']}/{spec['names']['plural']}"
+                # The first answer is a 429, after which urllib3's own retry would wait a whole second.
+                read = partial(self.pool.request, "GET", path, retries=False)
+                wait_until(read, lambda reply: reply.status == 200)
 
     def _await(
         self, path: str, is_ready: Callable[[ApiResponse], bool] = lambda response: not response.refused

@@ -28,6 +28,7 @@ def repo(tmp_path: Path) -> Repository:
         ("kustomization.yaml", THEIRS),
         ("kustomization.yaml", f"{HEAD}resources: []\nconfigMapGenerator: [{{name: shop}}]\n"),
         pytest.param("kustomization.yaml", "# A long license.\n" * 200 + THEIRS, id="long comment"),
+        ("kustomization.yml", THEIRS),
         ("shop/kustomization.yaml", THEIRS),
         (".gitattributes", "*.yaml filter=git-crypt diff=git-crypt\n"),
         (".gitattributes", "secret.yaml filter=git-crypt\n"),
@@ -54,7 +55,14 @@ def test_other_namespaces_locks_do_not_make_a_kustomization_ours(repo: Repositor
 
 
 @pytest.mark.parametrize(
-    "text", ["", "# Soon.\n", f"{HEAD}resources: []\n", f"---\n{HEAD}resources:\n", '{"resources": []}']
+    "text",
+    [
+        "",
+        "# Soon.\n",
+        f"{HEAD}resources: []\n",
+        f"---\n{HEAD}namespace: shop\nresources:\n",
+        '{"resources": []}',
+    ],
 )
 def test_placeholder_is_replaced(repo: Repository, text: str) -> None:
     repo.write({"rendered/kustomization.yaml": text})
