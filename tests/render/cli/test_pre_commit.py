@@ -341,7 +341,7 @@ def test_branch_without_a_project_is_pushed_only_if_the_risk_hook_is_skipped(
     git(risk_repo, "push", "--quiet", "--no-verify", "origin", "main")
     hooks.call(risk_repo, find_program("pre-commit"), "install", "--hook-type=pre-push")
     # pre-commit reviews only the first branch, so passing this one would let any other follow it.
-    publish = ("kagent-render", "commit", "--branch", "deploy", "--push")
+    publish = (find_program("kagent-render"), "commit", "--branch", "deploy", "--push")
     assert "pre-push hook" in hooks.call(risk_repo, *publish).stdout
     assert hooks.call(risk_repo, "env", "SKIP=kagent-render-risk", *publish).returncode == 0
 
