@@ -24,8 +24,17 @@ from action.runner import (
     is_rerun,
 )
 
-CODING_AGENTS = frozenset({"Copilot", "copilot-swe-agent[bot]", "Claude", "Codex"})
-"""The logins of the bots that GitHub runs when a person asks for a change. Copilot has two."""
+CODING_AGENTS = frozenset(
+    {
+        "Copilot",
+        "copilot-swe-agent[bot]",
+        "Claude",
+        "anthropic-code-agent[bot]",
+        "Codex",
+        "openai-code-agent[bot]",
+    }
+)
+"""The logins of the bots that GitHub runs when a person asks for a change. Each of them has two."""
 WEB_COMMITTER = "web-flow"
 """The committer of what GitHub itself commits and signs."""
 
@@ -44,6 +53,7 @@ class Record:
     Attributes:
         shown: The IDs that the comment shows, each with the time since which it has done so.
         approved: Those that it showed when the label was added.
+        refusal: Why the label of `labeled_by` approved nothing, if that was because of who added it.
     """
 
     pull: int
@@ -51,13 +61,15 @@ class Record:
     approved: list[str] = field(default_factory=list)
     labeled_by: str = ""
     labeled_at: str = ""
+    refusal: str = ""
 
     @classmethod
     def parse(cls, text: str, pull: int) -> Record:
         """Read the result of `format`. Any other text gives a record that approves nothing."""
         with suppress(ValueError, TypeError, AttributeError):
             record = cls(**json.loads(text.strip().removeprefix("<!--").removesuffix("-->")))
-            texts = [*record.shown.values(), *record.approved, record.labeled_by, record.labeled_at]
+            texts = [*record.shown.values(), *record.approved]
+            texts += [record.labeled_by, record.labeled_at, record.refusal]
             if record.pull == pull and all(isinstance(item, str) for item in texts):
                 return record
         return cls(pull)
@@ -145,50 +157,59 @@ class Approvals:
         elif label != (record.labeled_by, record.labeled_at):
             record.labeled_by, record.labeled_at = label
             seen = sorted(key for key, since in record.shown.items() if since <= label.time)
-            record.approved = seen if self.may_approve(label.actor, pull) else []
+            record.refusal = self.find_refusal(label.actor, pull)
+            record.approved = [] if record.refusal else seen
+            if record.refusal:
+                annotate("warning", f"the label does not count, because {record.refusal}")
 
-    def may_approve(self, login: str, pull: Json) -> bool:
-        """Return whether a user's label counts."""
+    def find_refusal(self, login: str, pull: Json) -> str:
+        """Return why a user's label does not count, as a clause to follow "because". Return "" if it does."""
         if self._inputs.author_may_approve:
-            return True
+            return ""
         opener = get(pull, "user", "login")
+        if not (opener and login):
+            return "GitHub does not say who added it, or who opened the pull request"
         try:
-            authors = self._list_authors(pull)
+            authors = list(self._list_authors(pull))
         except ApiError as error:
-            annotate("warning", f"the label does not count, because the authors are unknown: {error}")
-            return False
+            return f"the authors are unknown: {error}"
         # A coding agent always works for someone, who may be the one that added the label.
         # On Enterprise Server, a person can have a login such as `Claude`.
         is_from_agent = opener in CODING_AGENTS and get(pull, "user", "type") != "User"
-        if is_from_agent and not authors - CODING_AGENTS - {WEB_COMMITTER, ""}:
-            annotate("warning", f"the label does not count; assign whoever asked {opener}, and add it again")
-            return False
-        return bool(opener and login) and login not in authors
+        if is_from_agent and not any(_is_person(account) for account, _ in authors):
+            return f"nobody was found behind this pull request; first assign whoever asked {opener}"
+        for account, role in authors:
+            if get(account, "login") == login:
+                return f"whoever {role} counts as an author"
+        return ""
 
-    def _list_authors(self, pull: Json) -> set[str]:
-        """Return the logins of all who count as authors of a pull request, or raise `ApiError`."""
-        opener = get(pull, "user", "login")
-        authors = {opener}
-        if get(pull, "user", "type") != "Bot" and not opener.endswith("[bot]"):
-            return authors
+    def _list_authors(self, pull: Json) -> Iterator[tuple[Json, str]]:
+        """Yield each account that counts as an author of a pull request, and why. Raise `ApiError`."""
+        opener = get(pull, "user")
+        yield opener, "opened the pull request"
+        if not _is_bot(opener):
+            return
         # Whoever commits to a bot's pull request is its real author. "Update branch" only adds a merge.
+        committers = []
         for commit in self._github.list_all(f"pulls/{pull['number']}/commits"):
             if len(get(commit, "parents")) < 2:
-                authors.update(get(commit, role, "login") for role in ("author", "committer"))
-        if authors.isdisjoint(CODING_AGENTS):
-            return authors
+                committers += [get(commit, "author"), get(commit, "committer")]
+        for account in committers:
+            yield account, "committed to a bot's pull request"
+        if CODING_AGENTS.isdisjoint(get(account, "login") for account in [opener, *committers]):
+            return
         # So is whoever sets a coding agent to work on it. Commits name that person as a co-author, but a
         # force push can change them, and nobody can change an event. GitHub does not document this one.
         events = self._github.list_all(f"issues/{pull['number']}/events")
         for entry in events:
             if entry.get("event") == "copilot_work_started":
-                authors.add(get(entry, "actor", "login"))
+                yield get(entry, "actor"), "asked Copilot to change or review a coding agent's work"
         # A coding agent also assigns its pull request to that person, who can unassign themselves later.
         # Other bots, such as Renovate, assign reviewers.
-        if opener in CODING_AGENTS:
-            authors.update(get(user, "login") for user in get(pull, "assignees"))
-            authors.update(get(entry, "assignee", "login") for entry in events)
-        return authors
+        if get(opener, "login") in CODING_AGENTS:
+            ever_assigned = [*get(pull, "assignees"), *(get(entry, "assignee") for entry in events)]
+            for account in ever_assigned:
+                yield account, "is or was assigned to a coding agent's pull request"
 
     def read_approval(self, pull: Json) -> Record:
         """Return what any job for this `path` has approved in a pull request, or raise `ApiError`."""
@@ -227,3 +248,13 @@ class Approvals:
 
     def _has_label(self, pull: Json) -> bool:
         return self._inputs.approval_label.lower() in [label["name"].lower() for label in get(pull, "labels")]
+
+
+def _is_bot(account: Json) -> bool:
+    return bool(get(account, "type") == "Bot" or get(account, "login").endswith("[bot]"))
+
+
+def _is_person(account: Json) -> bool:
+    """Return whether an account could have asked for a change. A bot that only formats the code could not."""
+    # A commit has no account if GitHub does not know its email address.
+    return not _is_bot(account) and get(account, "login") not in {*CODING_AGENTS, WEB_COMMITTER, ""}

@@ -48,9 +48,12 @@ def find_base(name: str, event: Json, base_input: str, remote: Remote) -> str:
             return EMPTY_TREE
         by_hand = f"after a force push, run `kagent-render diff {before} HEAD` in a clone that has it"
         return remote.require_commit(before, f"set `fetch-depth: 0` in actions/checkout or, {by_hand}")
+    # An input applies to every event, so a fixed `base` or `diff: false` would weaken the other reviews.
+    # The expression skips only events whose result never counts as the check of a pull request.
     raise ReviewError(
-        f"this `{name}` event has no base; set the input `base` to an earlier commit, "
-        "or `diff: false` to only check"
+        f"this `{name}` event has no base; run the review on `pull_request`, `merge_group` or `push`. "
+        "To skip it on scheduled and manual runs, set "
+        "`diff: ${{ github.event_name != 'schedule' && github.event_name != 'workflow_dispatch' }}`"
     )
 
 

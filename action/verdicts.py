@@ -82,11 +82,10 @@ def _judge_without_comment(
     """Let the label approve the commit to which it is added. A fork's token cannot write a comment."""
     pull = event["pull_request"]
     annotate("notice", "cannot comment, so a label approves only one commit; see the job summary")
-    if not (needed and label and approvals.may_approve(label.actor, pull)):
+    if not (needed and label) or approvals.find_refusal(label.actor, pull):
         return None
-    if approvals.is_label_event(event, "labeled") and approvals.may_approve(
-        get(event, "sender", "login"), pull
-    ):
+    sender = get(event, "sender", "login")
+    if approvals.is_label_event(event, "labeled") and not approvals.find_refusal(sender, pull):
         record = Record(pull["number"], {}, sorted(needed), *label)
         approvals.write_annotation(record)
     else:
@@ -131,7 +130,8 @@ def _explain(
             new[MAX_LISTED:] = [f"and {len(new) - MAX_LISTED} more"]
         text += f"\n\nNew since {approver} approved:\n- " + "\n- ".join(new or ["the latest commit"])
     elif label:
-        text += f" The label from {approver} does not count: it must come from a reviewer, after this review."
+        reason = record.refusal or "a label approves only what the review showed before it was added"
+        text += f" The label from {approver} does not count, because {reason}."
     return Verdict(unapproved, text)
 
 

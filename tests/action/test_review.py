@@ -50,6 +50,8 @@ ANN_LEFT = [{"event": name, "actor": ANN, "assignee": ANN} for name in ("assigne
         pytest.param({"user": COPILOT, "assignees": [COPILOT, ANN]}, [], [], id="is assigned"),
         pytest.param({"user": COPILOT, "assignees": [account("cat")]}, [], ANN_LEFT, id="was assigned"),
         pytest.param({"user": account("Claude", "Bot")}, [], ANN_LEFT, id="asked another agent"),
+        pytest.param({"user": account("anthropic-code-agent[bot]", "Bot")}, [], ANN_LEFT, id="Claude's app"),
+        pytest.param({"user": account("openai-code-agent[bot]", "Bot")}, [], ANN_LEFT, id="Codex's app"),
         pytest.param(
             {"user": RENOVATE, "assignees": [BOB]}, [commit_by(COPILOT)], [ANN_ASKED], id="asked for a commit"
         ),
@@ -63,6 +65,25 @@ def test_label_of_an_author_does_not_count(
     github.events += events
     github.gain()
     assert (github.send("opened"), github.send("labeled", "ann"), github.relabel("bob")) == (1, 1, 0)
+
+
+@pytest.mark.parametrize(
+    ("commits", "events", "reason"),
+    [
+        ([], [{"event": "copilot_work_started", "actor": BOB}], "whoever asked Copilot to change or review"),
+        ([], [{"event": "assigned", "assignee": BOB}], "whoever is or was assigned"),
+        ([commit_by(BOB)], [], "whoever committed"),
+    ],
+)
+def test_comment_keeps_the_reason_why_a_label_was_refused(
+    github: GitHub, commits: list[Json], events: list[Json], reason: str
+) -> None:
+    github.pull |= {"user": COPILOT, "assignees": [ANN]}
+    github.commits += commits
+    github.events += events
+    github.gain()
+    assert (github.send("opened"), github.send("labeled", "bob"), github.send("synchronize")) == (1, 1, 1)
+    assert f"`bob` does not count, because {reason}" in github.comment
 
 
 def test_person_with_the_name_of_a_coding_agent_can_get_an_approval(github: GitHub) -> None:
@@ -83,17 +104,19 @@ def test_assignee_of_renovate_may_approve_after_a_review_by_copilot(github: GitH
         ([ANN], "events", "the authors are unknown"),
         ([ANN], "pulls/1/commits", "the authors are unknown"),
         ([COPILOT], "^$", "assign whoever asked Copilot"),
+        ([account("Helper", "Bot")], "^$", "assign whoever asked Copilot"),
     ],
 )
 def test_no_label_counts_if_the_authors_are_unknown(
     github: GitHub, assignees: list[Json], refused: str, warning: str
 ) -> None:
     github.pull |= {"user": COPILOT, "assignees": assignees}
-    github.commits.append(commit_by(COPILOT))
+    github.commits += [commit_by(COPILOT), commit_by({"login": "pre-commit-ci[bot]"})]
     github.refused = refused
     github.gain()
     assert (github.send("opened"), github.send("labeled", "bob")) == (1, 1)
     assert warning in github.job.log
+    assert warning in github.job.summary
 
 
 def test_merge_does_not_accept_the_label_of_whoever_asked_copilot(github: GitHub) -> None:
@@ -383,6 +406,11 @@ def test_first_push_is_reviewed_whole(github: GitHub) -> None:
 def test_event_without_a_base_says_so(github: GitHub) -> None:
     assert github.job.review("schedule", {}) == 2
     assert "Nothing was reviewed" in github.job.summary
+    # An input applies to every event, so the hint must keep the review on for all the others.
+    (expression,) = re.findall(r"`diff: \$\{\{ (.+) \}\}`", github.job.log)
+    skipped = [term.removeprefix("github.event_name != ") for term in expression.split(" && ")]
+    assert skipped == ["'schedule'", "'workflow_dispatch'"]
+    assert "`base`" not in github.job.log
     github.gain()
     assert github.job.review("schedule", {}, INPUT_BASE="main") == 1
 
