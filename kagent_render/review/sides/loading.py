@@ -43,7 +43,8 @@ def load_version(revision: str | None, options: RunOptions, progress: Progress) 
     Raises:
         RenderError: The revision does not exist.
     """
-    commit = resolve_revision(nearest_existing_directory(options.path), revision) if revision else None
+    directory = nearest_existing_directory(options.path)
+    commit = None if revision is None else resolve_revision(directory, revision)
     side = _make_side(SideRef(revision or "the working tree", commit), options)
     for project in ProjectFinder(side.options).open_selected(nested=True):
         side.projects[project.repo_path] = load_snapshot(
