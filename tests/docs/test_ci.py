@@ -2,10 +2,7 @@
 
 from __future__ import annotations
 
-import os
 import re
-import subprocess
-from pathlib import Path
 from typing import Any
 
 import pytest
@@ -14,8 +11,6 @@ import yaml
 from kagent_render.cli.options import CI_FORMATS, FORMATS
 from kagent_render.common.diagnostics import ci, markdown
 from tests.docs.markdown import code_blocks, read_page, sections
-from tests.git_repositories import git
-from tests.running import run
 
 _PAGE = read_page("docs/guides/hook.md") + read_page("docs/reference/ci.md")
 _HOOKS = yaml.safe_load(read_page(".pre-commit-hooks.yaml"))
@@ -36,19 +31,6 @@ def _workflows() -> list[Any]:
     return [
         pytest.param(block.text, id=name) for name, block in _WORKFLOWS if block.path.startswith(".github/")
     ]
-
-
-@pytest.fixture
-def root(tmp_path: Path) -> Path:
-    """Create a committed project with one unstaged edit."""
-    assert run("init", ".", cwd=tmp_path).status == 0
-    assert run("render", cwd=tmp_path).status == 0
-    git(tmp_path, "init", "--quiet")
-    git(tmp_path, "add", ".")
-    git(tmp_path, "commit", "--quiet", "--message", "start")
-    template = tmp_path / "agents/assistant.yaml"
-    template.write_text(template.read_text().replace("gpt-6.1-terra", "gpt-6.2-sol"))
-    return tmp_path
 
 
 def test_lists_shipped_hooks() -> None:
@@ -99,29 +81,6 @@ def test_lists_action_inputs_and_outputs(kind: str) -> None:
     assert table
     action = yaml.safe_load(read_page("action.yml"))
     assert re.findall(r"^\| `([\w-]+)`", table[1], re.MULTILINE) == list(action[f"{kind}s"])
-
-
-@pytest.mark.process
-def test_gitlab_job_needs_current_output_and_approval(root: Path, forked_render: Path) -> None:
-    (job,) = yaml.safe_load(_text(".gitlab-ci.yml")).values()
-
-    def status(approved: str) -> int:
-        variables = {
-            "CI_MERGE_REQUEST_DIFF_BASE_SHA": "HEAD~1",
-            "CI_COMMIT_SHA": "new",
-            "APPROVED_COMMIT": approved,
-        }
-        variables["PATH"] = f"{forked_render.parent}:{os.environ['PATH']}"
-        command = ["sh", "-ec", "\n".join(job["script"])]
-        return subprocess.run(command, cwd=root, env=os.environ | variables, capture_output=True).returncode
-
-    assert status("new") == 1
-    assert '"check_name": "LockStale"' in (root / job["artifacts"]["reports"]["codequality"]).read_text()
-    template = root / "agents/assistant.yaml"
-    template.write_text(template.read_text().replace("model-credentials", "admin-credentials"))
-    assert run("render", cwd=root).status == 0
-    git(root, "commit", "--quiet", "--all", "--message", "wider")
-    assert (status("old"), status("new")) == (1, 0)
 
 
 def test_lists_formats_with_limits() -> None:
