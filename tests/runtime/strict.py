@@ -101,9 +101,8 @@ class Prompt:
 
     @property
     def is_probe(self) -> bool:
-        """Whether this is one of the runtime's experiments: a trivial conversation, or a masked one."""
-        first = self.texts("user")[0].rpartition(">")[2]
-        return self.text == PROBE or set(re.findall("[a-z]", first)) == {"x"}
+        """Whether this is one of the runtime's experiments, which end with a trivial message."""
+        return self.text == PROBE
 
     @property
     def seal(self) -> str:

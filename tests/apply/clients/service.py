@@ -3,9 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import shutil
-import socket
-import subprocess
 import threading
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -19,9 +16,9 @@ from kagent_runtime.protocol.approvals import ToolCall
 from tests.apply.agents.harness import agent, commit_agents
 from tests.apply.server.a2a_agent import NAMESPACE, RULES, TOKENS, write_access_file
 from tests.apply.server.a2a_calls import Caller
-from tests.polling import wait_until
+from tests.nginx import running_nginx
 from tests.ports import free_port
-from tests.support import REPOSITORY, find_program
+from tests.support import REPOSITORY
 
 EXAMPLE = REPOSITORY / "examples/client"
 NGINX_EXAMPLE = (REPOSITORY / "examples/proxy/nginx.conf").read_text()
@@ -107,24 +104,12 @@ def behind_nginx(
 
     `tls` is the directory of nginx's certificate. Without it, nginx serves plain text.
     """
-    nginx = shutil.which("/usr/sbin/nginx") or find_program("nginx")
     grpc_port, http_port = free_port(), free_port()
     ports = {8084: grpc_port, 8083: http_port, 9084: port_of(address), 9083: port_of(http_url)}
     for shipped, port in ports.items():
         config = config.replace(f":{shipped}", f":{port}")
     config = config.replace("0.0.0.0", "127.0.0.1").replace("/tmp/nginx-", f"{directory}/nginx-")
     config = config.replace("/etc/kagent-apply/tls", str(tls)) if tls else config.replace(" ssl ", " ")
-    (directory / "nginx.conf").write_text(f"master_process off;\n{config}")
     scheme = "https" if tls else "http"
-
-    def is_listening() -> bool:
-        assert process.poll() is None
-        with socket.socket() as probe:
-            return probe.connect_ex(("127.0.0.1", http_port)) == 0
-
-    with subprocess.Popen([nginx, "-p", directory, "-c", "nginx.conf", "-e", "stderr"]) as process:
-        try:
-            wait_until(is_listening)
-            yield Mock(address=f"127.0.0.1:{grpc_port}", http_url=f"{scheme}://127.0.0.1:{http_port}")
-        finally:
-            process.kill()
+    with running_nginx(directory, config, http_port):
+        yield Mock(address=f"127.0.0.1:{grpc_port}", http_url=f"{scheme}://127.0.0.1:{http_port}")
