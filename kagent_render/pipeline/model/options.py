@@ -82,12 +82,15 @@ class RunOptions(Location, Options):
         verified_commit: With `refresh`, skip the artifacts that this commit pins with the same content.
         originals: Artifacts that a review has already downloaded, to use instead of their copies.
         unlocked_images: Resolve these plugin image tags again, and keep the locked digests of the others.
+        searches_repository: Also look outside the sources for what deploys them. That reads every manifest of
+            the repository, which is too slow for a hook, so only `check` and `init` do it.
     """
 
     max_trust: Trust = Trust.COPIES
     verified_commit: str | None = None
     originals: Packages | None = None
     unlocked_images: frozenset[str] = frozenset()
+    searches_repository: bool = False
 
     @property
     def trust(self) -> Trust:
