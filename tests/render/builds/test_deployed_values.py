@@ -206,7 +206,7 @@ def umbrella(repo: Repository) -> Repository:
 def test_outdated_copy_fails_and_its_repair_adds_no_agent(umbrella: Repository) -> None:
     umbrella.write({TEMPLATE: OLD_AGENTS.replace("Help.", "Be brief.")})
     (error,) = umbrella.run("render").errors
-    assert (error["reason"], "`../all/charts`" in error["message"]) == ("BuildFailed", True)
+    assert (error["reason"], "`../all/charts/agents-1.0.0.tgz`" in error["message"]) == ("BuildFailed", True)
     umbrella.commit()
     package(umbrella, "chart", "all/charts")
     umbrella.render()
