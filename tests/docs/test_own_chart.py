@@ -1,4 +1,4 @@
-"""The guide's projects for a chart with one values file for each environment work on both of kagent's targets."""
+"""The guide's projects for a chart's environments work on both of kagent's targets."""
 
 from __future__ import annotations
 

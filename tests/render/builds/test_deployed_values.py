@@ -1,4 +1,4 @@
-"""On the targets of kagent's controller, `check` and `init` say if the locks may differ from what is deployed."""
+"""On kagent's targets, `check` and `init` say if the locks may differ from what is deployed."""
 
 from __future__ import annotations
 
