@@ -6,6 +6,8 @@ import contextlib
 import hashlib
 import json
 import os
+import re
+import shlex
 import shutil
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
@@ -63,6 +65,17 @@ def run(
     if result.exception is not None and not isinstance(result.exception, SystemExit):
         raise result.exception
     return Run(result.exit_code, result.stdout, result.stderr)
+
+
+def find_commands(hint: str, program: str = "kagent-render") -> list[list[str]]:
+    """Return the arguments of each command of `program` that a hint quotes, as a shell would split them."""
+    return [shlex.split(arguments) for arguments in re.findall(f"`{program} ([^`]*)`", hint)]
+
+
+def follow_hint(hint: str, cwd: Path) -> Run:
+    """Run the only `kagent-render` command that a hint quotes."""
+    [arguments] = find_commands(hint)
+    return run(*arguments, cwd=cwd)
 
 
 @contextlib.contextmanager

@@ -106,7 +106,9 @@ def command(
     _print_result(result, options)
     # CI often clones only one branch. We then cannot know whether the output branch exists.
     if request.dry_run and remote is None and result.old is None and options.format == "text":
-        fetch = shlex.join(["git", "fetch", "origin", f"{result.branch}:{result.branch}"])
+        fetch = shlex.join(
+            ["git", "fetch", "origin", f"refs/heads/{result.branch}:refs/heads/{result.branch}"]
+        )
         print_hint(
             f"this clone has no `{result.branch}`; if `origin` has it, run `{fetch}`", color=options.color
         )

@@ -101,6 +101,7 @@ class FieldProblem:
         sensitive: Whether the field seems to hold a credential, so that its line must not be quoted.
         alternatives: The fields inside it of which one must be set, if that is the problem.
         meant: The valid field beside an unknown one that it is a typo of, or that it belongs inside.
+        is_unpinned: Whether `upgrade` can do what the hint says.
     """
 
     field: FieldPath
@@ -111,6 +112,7 @@ class FieldProblem:
     mistake: Mistake = Mistake.VALUE
     alternatives: tuple[str, ...] = ()
     meant: str | None = None
+    is_unpinned: bool = False
 
     @property
     def may_be_newer(self) -> bool:
@@ -208,9 +210,8 @@ def translate_error(model: type[StrictModel], error: ErrorDetails, root: FieldPa
         and node.custom_message is not None
         and _uses_custom_message(error["type"], node.custom_message)
     ):
-        return FieldProblem(
-            field, node.custom_message.reason, node.custom_message.message, node.custom_message.hint
-        )
+        custom = node.custom_message
+        return FieldProblem(field, custom.reason, custom.message, custom.hint, is_unpinned=custom.is_pin)
     return _describe_constraint(field, error, node)
 
 

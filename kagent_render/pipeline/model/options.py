@@ -6,6 +6,7 @@
 
 from __future__ import annotations
 
+import os
 from dataclasses import dataclass
 from enum import IntEnum
 from pathlib import Path
@@ -98,6 +99,16 @@ class RunOptions(Location, Options):
     def resolves_image_tags(self) -> bool:
         """True if plugin image tags are resolved again even when a lock already records their digests."""
         return self.refresh or self.update_images
+
+    @property
+    def render_options(self) -> tuple[str, ...]:
+        """The options with which a later `render` would read the same manifests as this run."""
+        if self.stdin is not None:
+            return "-f", "-"
+        # For `git commit --all` or `git commit PATH`, a hook reads a temporary index, which Git discards if
+        # the hook fails. The edits are then only in the working tree.
+        is_lasting_index = Path(os.environ.get("GIT_INDEX_FILE", "index")).name == "index"
+        return ("--staged",) if self.staged and is_lasting_index else ()
 
 
 class Progress(Protocol):

@@ -27,10 +27,12 @@ _SHARED_REASONS: Final = frozenset({*MISSING_KINDS, Reason.NOT_ADMITTED})
 def merge_errors(
     diagnostics: Sequence[Diagnostic], report: ProjectReport, *, annotates: bool = False
 ) -> list[Diagnostic]:
-    """Return some of a report's diagnostics with one error for each mistake. The others are unchanged.
+    """Return some of a report's diagnostics with one error for each mistake. The others are all kept.
 
     If the result `annotates` lines in CI, equal errors stay apart if each needs an edit of its own.
     """
+    if not annotates:
+        diagnostics = list(_combine_commands(diagnostics))
     errors = [diagnostic for diagnostic in diagnostics if diagnostic.is_error]
     others = [diagnostic for diagnostic in diagnostics if not diagnostic.is_error]
     if not errors:
@@ -52,6 +54,20 @@ def merge_errors(
             if error.pair:
                 agents.add(error.pair)
     return others + [replace(error, affected=frozenset(affected[identify(error)])) for error in mistakes]
+
+
+def _combine_commands(diagnostics: Sequence[Diagnostic]) -> Iterator[Diagnostic]:
+    """Give the diagnostics that are shown as one a single command, which names the pins of all of them."""
+    pins: defaultdict[Hashable, set[str]] = defaultdict(set)
+    for found in diagnostics:
+        if found.command:
+            pins[found.severity, found.reason, found.message].update(found.command.pins)
+    for found in diagnostics:
+        if found.command:
+            combined = sorted(pins[found.severity, found.reason, found.message])
+            yield found.with_command(replace(found.command, pins=tuple(combined)))
+        else:
+            yield found
 
 
 def _identify_mistake(error: Diagnostic, *, annotates: bool) -> Hashable:

@@ -169,20 +169,25 @@ def test_refusal_of_a_pre_push_hook_gets_a_hint_without_its_output(remote: Path,
     assert "hunter2" not in result.out + result.err
 
 
-def test_servers_error_is_not_blamed_on_a_pre_push_hook(remote: Path) -> None:
+@pytest.mark.parametrize(
+    ("body", "status", "cause"), [(b"", 502, "502"), (b"<html>blocked</html>", 200, "protocol error")]
+)
+def test_servers_error_is_not_blamed_on_a_pre_push_hook(
+    remote: Path, body: bytes, status: int, cause: str
+) -> None:
     local = clone(remote, "here")
     _install_hook(local / ".git", "pre-push", "exit 0")
     backend = git_backend(remote.parent, pusher="ci")
 
     def answer(request: Request) -> None:
         if request.command == "POST" and request.path.endswith("/git-receive-pack"):
-            request.reply(b"", 502)
+            request.reply(body, status)
         else:
             backend(request)
 
     with serving(answer) as server:
         result = commit(local, f"--push={server.url}/{remote.name}")
-    assert (result.status, "502" in result.err, "pre-push" in result.err) == (2, True, False)
+    assert (result.status, cause in result.err, "pre-push" in result.err) == (2, True, False)
 
 
 @pytest.mark.parametrize("branch", [BRANCH, "releases/agents"])
