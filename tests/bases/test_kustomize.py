@@ -75,6 +75,15 @@ def test_sidecar_without_a_repo_server_fails_the_build(
         build_component(component, tmp_path)
 
 
+@pytest.mark.parametrize("component", _SIDECARS)
+def test_sidecar_is_added_to_a_repo_server_that_names_its_namespace(
+    component: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    metadata = {"name": "argocd-repo-server", "namespace": "argocd"}
+    monkeypatch.setitem(COMPONENTS, component, REPO_SERVER | {"metadata": metadata})
+    assert "argocd-cmp-server" in str(build_component(component, tmp_path))
+
+
 def test_sidecar_is_unprivileged(sidecar: Any) -> None:
     context = sidecar["securityContext"]
     assert (context["runAsNonRoot"], context["runAsUser"]) == (True, 999)

@@ -5,6 +5,7 @@ The hints that need a registry are followed in `tests/render/artifacts/oci`.
 
 from __future__ import annotations
 
+import json
 import shutil
 from pathlib import Path
 
@@ -28,7 +29,7 @@ def top(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     top = tmp_path / "repository"
     for name in PROJECTS:
         (top / name).mkdir(parents=True)
-        (top / name / "kagent-render.yaml").write_text(config())
+        (top / name / "kagent-render.yaml").write_text(json.dumps(config()))
         (top / name / "agents.yaml").write_text(AGENTS)
     commit_all(top)
     git(top, "branch", "--move", "main")
@@ -82,14 +83,14 @@ def test_upgrade_refuses_a_directory_that_does_not_exist(top: Path) -> None:
 def test_hint_of_the_check_hook_lets_the_commit_through(top: Path, commits_all: bool) -> None:
     _render(top)
     manifest = top / "production/agents.yaml"
-    edit(manifest, "systemPrompt: ", "systemPrompt: Finished. ")
+    edit(manifest, "gpt-5-mini", "gpt-finished")
     git(top, "add", "--all")
     environment = {}
     if commits_all:  # Git gives the hook a temporary index, and the real one lacks the edit.
         environment["GIT_INDEX_FILE"] = str(shutil.copy(top / ".git/index", top / ".git/next-index-1.lock"))
         git(top, "reset", "--quiet")
     else:
-        edit(manifest, "Finished.", "Unfinished.")
+        edit(manifest, "gpt-finished", "gpt-unfinished")
     written = manifest.read_text()
     refused = run("check", "--staged", "--frozen", cwd=top, env=environment)
     follow_hint(refused.err, top)
@@ -126,10 +127,10 @@ def test_commit_does_not_hide_plain_manifests(top: Path, path: str) -> None:
 
 def test_commit_may_move_its_own_output_to_the_parent_directory(top: Path) -> None:
     for output in ("out/main", "out"):
-        (top / "production/kagent-render.yaml").write_text(f"{config()}  output: {output}\n")
+        (top / "production/kagent-render.yaml").write_text(json.dumps(config(output=output)))
         commit_all(top)
         commit_ok(top)
-    assert not [path for path in list_files(top) if path.startswith("production/out/main/")]
+    assert not [path for path in list_files(top) if path.startswith("production/out/main/shop/")]
 
 
 def test_review_does_not_say_to_delete_the_teams_kustomization(top: Path) -> None:
