@@ -10,7 +10,7 @@ import pytest
 from tests.git_repositories import commit_files, git
 from tests.render.gitops.branches import BRANCH, LOCK, isolate_git, list_files, read_file
 from tests.render.team import CONFIG, append, edit, write_team
-from tests.running import run
+from tests.running import find_commands, run
 from tests.support import REPOSITORY
 
 pytestmark = pytest.mark.usefixtures("fresh_cache")
@@ -231,8 +231,9 @@ def test_clone_of_one_branch_is_told_what_to_fetch(project: Path, tmp_path: Path
     clone = tmp_path / "clone"
     git(tmp_path, "clone", "--quiet", "--depth=1", project.as_uri(), str(clone))
     result = run("commit", "--locked", cwd=clone)
-    assert (result.status, f"`git fetch origin {BRANCH}:{BRANCH}`" in result.err) == (1, True)
-    git(clone, "fetch", "--quiet", "origin", f"{BRANCH}:{BRANCH}")
+    assert result.status == 1
+    [fetch] = find_commands(result.err, "git")
+    git(clone, *fetch)
     result = run("commit", "--locked", cwd=clone)
     assert (result.status, "git fetch" in result.err) == (0, False)
 
