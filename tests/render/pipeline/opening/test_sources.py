@@ -63,8 +63,8 @@ def test_works_with_detached_head(stale_head: Path) -> None:
 def test_unknown_revision_exits_2(stale_head: Path, revision: str) -> None:
     result = run("check", f"--rev={revision}", cwd=stale_head)
     assert result.status == 2
-    assert result.err.startswith("error: ")
-    assert len(result.err.splitlines()) == 1
+    [error] = [line for line in result.err.splitlines() if not line.startswith("  hint: ")]
+    assert error.startswith("error: ")
 
 
 def test_staged_ignores_unstaged_changes(committed: Path) -> None:
