@@ -41,9 +41,10 @@ def add_upgrade(diagnostic: Diagnostic, document: Document, field: FieldPath) ->
     return replace(diagnostic, hint=f"{diagnostic.hint} by running `{command}`", command=command)
 
 
-def suggest_image_update(plugin: Document, output_branch: str | None) -> HintedCommand:
-    """Return the command that locks the image to which an AgentPlugin's tag points now."""
-    # The digest is only in the lock, and `upgrade` does not write to an output branch.
-    if output_branch:
-        return HintedCommand("commit", ("--update-images",))
-    return suggest_upgrade(plugin, ("spec", "image"))
+def suggest_image_update(plugin: Document, output_branch: str | None) -> HintedCommand | None:
+    """Return the command that locks the image to which an AgentPlugin's tag points now, if there is one.
+
+    `upgrade` does not write to an output branch, and `commit --update-images` would move the images of all
+    plugins. There, the user has to put the digest in the manifest.
+    """
+    return None if output_branch else suggest_upgrade(plugin, ("spec", "image"))

@@ -118,7 +118,8 @@ class FieldProblem:
     def may_be_newer(self) -> bool:
         """Whether a release of kagent that is newer than this code could accept the field."""
         # A field of an older API, such as `toolNames`, or a pasted `apiKey` is a mistake in any release.
-        if self.mistake is Mistake.PLACE or self.sensitive:
+        # So is a missing digest, for which excluding the file would be bad advice.
+        if self.mistake is Mistake.PLACE or self.sensitive or self.is_unpinned:
             return False
         # A release can add a field, a value or an alternative, but hardly ever changes a structure.
         return self.mistake is not Mistake.STRUCTURE or bool(self.alternatives)

@@ -1,14 +1,16 @@
-"""The guide's projects for a chart's environments work on both of kagent's targets."""
+"""The guide's entry points for a team's charts lock the values that are deployed."""
 
 from __future__ import annotations
 
+import re
 from pathlib import Path
 
 import pytest
+import yaml
 
 from tests.docs.markdown import apply_diff, code_blocks, read_page, sections
 from tests.git_repositories import commit_all
-from tests.render.repository import AGENTS, Repository
+from tests.render.repository import AGENTS, Repository, application, config
 from tests.support import find_program
 
 pytestmark = pytest.mark.oracle
@@ -87,3 +89,31 @@ def test_edit_of_productions_values_fails_the_review(tmp_path: Path, target: str
     commit_all(tmp_path)
     repo.write({"envs/eu.yaml": APPROVAL, "envs/test.yaml": f"# A comment.\n{APPROVAL}"})
     assert [risk["file"] for risk in repo.run("diff").json["risks"]] == ["envs/eu.yaml"]
+
+
+def test_null_in_a_wrapper_chart_removes_a_default(tmp_path: Path) -> None:
+    find_program("helm")
+    section = PAGE["Lock the agents of kagent's chart"]
+    [entrypoints] = [block.text for block in code_blocks(section) if block.text.startswith("entrypoints:")]
+    [values] = re.findall(r"add `(values: .*?)` to the entry point", section)
+    spec = yaml.safe_load(entrypoints)
+    spec["entrypoints"][0]["helm"] |= yaml.safe_load(values)
+    chart = {"apiVersion": "v2", "name": "kagent", "version": "1.0.0"}
+    release = {"releaseName": "kagent", "namespace": "kagent", "valueFiles": ["values.yaml"]}
+    repo = Repository(tmp_path)
+    repo.write(
+        {
+            "kagent-render.yaml": config(target="kagent/v0", **spec),
+            "application.yaml": application("platform", helm=release),
+            "platform/Chart.yaml": chart | {"dependencies": [{"name": "kagent", "version": "1.0.0"}]},
+            "platform/values.yaml": f"kagent:\n  prompt: null\n  {APPROVAL}",
+            "platform/charts/kagent/Chart.yaml": chart,
+            "platform/charts/kagent/values.yaml": "prompt: The default.\n",
+            "platform/charts/kagent/templates/all.yaml": V0_TEMPLATE.replace(
+                "Help.", '{{ .Values.prompt | default "Removed." }}'
+            ),
+        }
+    )
+    commit_all(tmp_path)
+    assert "Removed." in repo.render()
+    assert repo.run("check", "--strict").errors == []

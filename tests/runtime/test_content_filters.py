@@ -248,3 +248,17 @@ def test_size_limit_of_a_filter_shortens_the_conversation(world: World, tmp_path
     assert outcome.text == "Hi"
     assert "shortened" in outcome.notices[-1]
     assert not any(prompt.is_probe for prompt in world.provider.prompts)
+
+
+def test_blocked_result_is_withdrawn_if_the_rest_is_only_too_large(world: World, tmp_path: Path) -> None:
+    def script(prompt: Prompt) -> Answer:
+        if SECRET in str(prompt.results):
+            return FIREWALL
+        return error(400, "prompt is too long") if prompt.texts("result") else obey(prompt)
+
+    world.provider.script = script
+    with world.run(tmp_path) as actor:
+        assert_blames_content(actor.ask(f"{RULE}\nread:a"), REJECTED)
+        world.provider.script = blocking(FIREWALL, "result")
+        actor.reply()
+    assert (world.last.texts("user"), world.server.tasks) == ([f"{RULE}\nread:a", "Hello"], ["a"])

@@ -37,6 +37,7 @@ OVERFLOWS = [
     # github.com/NousResearch/hermes-agent, agent/error_classifier.py
     "Prompt exceeds max length",
     "Request Entity Too Large",
+    "超过最大长度",
     # Bedrock: github.com/strands-agents/sdk-python, src/strands/models/bedrock.py
     "Input is too long for requested model",
     "input length and `max_tokens` exceed context limit",
@@ -55,6 +56,8 @@ OVERFLOWS = [
     "Request exceeds the maximum size",  # Anthropic
     "input exceeds the maximum number of tokens",  # Vertex AI
     "Total tokens of image and text exceed max message tokens.",  # Volcengine
+    "Input validation error: `inputs` must have less than 4096 tokens. Given: 5000",  # Hugging Face's TGI
+    "Messages have 16865 tokens, which exceeds the max limit of 8192 tokens.",  # Perplexity
     "Prompt 超长",
     "prompt exceeds max_seq_len",
     "ThrottlingException: Input text size (2095 text units) exceeds the maximum allowed (1000 text units)"

@@ -84,7 +84,7 @@ class RunOptions(Location, Options):
         originals: Artifacts that a review has already downloaded, to use instead of their copies.
         unlocked_images: Resolve these plugin image tags again, and keep the locked digests of the others.
         searches_repository: Also look outside the sources for what deploys them. That reads every manifest of
-            the repository, which is too slow for a hook, so only `check` and `init` do it.
+            the repository, which would slow the render hook, so only `check` and `init` do it.
     """
 
     max_trust: Trust = Trust.COPIES

@@ -43,6 +43,10 @@ def directories(*paths: str) -> Json:
     return {"git": {"directories": entries}}
 
 
+def for_each_cluster(generator: Json) -> Json:
+    return {"matrix": {"generators": [{"clusters": {}}, generator]}}
+
+
 def list_warnings(repo: Repository, command: str = "check") -> list[str]:
     """Return the name of each file with a warning that the locks may differ."""
     diagnostics = repo.run(command, "prod").json["diagnostics"]
@@ -135,6 +139,8 @@ def test_each_environment_checks_its_own_release(repo: Repository) -> None:
         (application_set("{{path}}", directories("*", "!prod")), False),
         (application_set("{{path}}", directories("*", "!prod"), directories("p*")), True),
         (application_set("prod", directories("*", "!prod")), True),
+        (application_set("{{path}}", for_each_cluster(directories("*", "!other"))), True),
+        (application_set("{{path}}", for_each_cluster(directories("*", "!prod"))), False),
         (application_set("{{path}}", directories("addons/*")), False),
         (application_set(".", {"scmProvider": {}}), False),
     ],

@@ -115,6 +115,11 @@ def test_fetch_gets_the_base_and_not_a_tag_with_its_name(top: Path, base: str) -
     assert run("diff", base, "HEAD", "--offline", cwd=clone).status == 0
 
 
+def test_hint_for_a_missing_name_says_how_to_write_a_tag(top: Path) -> None:
+    assert "`refs/tags/v1`" in run("diff", "v1", "--offline", cwd=top).err
+    assert "refs/tags" not in run("diff", "origin/main", "--offline", cwd=top).err
+
+
 @pytest.mark.parametrize("path", ["prices.yaml", "apps/prices.json"])
 def test_commit_does_not_hide_plain_manifests(top: Path, path: str) -> None:
     commit_ok(top, "staging area")
