@@ -85,6 +85,14 @@ def test_version_of_another_application_in_our_database_is_rejected(url: str, ch
         open_store(url)
 
 
+def test_error_allows_for_an_incomplete_restore(tmp_path: Path) -> None:
+    url = f"sqlite:///{tmp_path / 'restored.db'}"
+    with connected(url) as connection:
+        connection.execute(text("CREATE TABLE alembic_version (version_num TEXT)"))
+    with pytest.raises(StoreOpenError, match="a restore is incomplete"):
+        open_store(url)
+
+
 def test_failed_migration_is_rolled_back(tmp_path: Path) -> None:
     url = f"sqlite:///{tmp_path}/store.db"
     with connected(url) as connection:
