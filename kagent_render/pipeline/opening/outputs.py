@@ -28,7 +28,7 @@ from kagent_render.common.fs import (
 )
 from kagent_render.pipeline.model.options import RunOptions
 from kagent_render.pipeline.opening.projects import OpenedProject
-from kagent_render.pipeline.output.disk import WorkTreeOutput
+from kagent_render.pipeline.output.disk import WorkTreeOutput, lock_for_reading
 from kagent_render.sources.files.merges import Merge, open_merge
 from kagent_render.sources.files.readers import GitIndex, GitRevision, GitWorkTree
 from kagent_render.sources.git.repository import RepositoryError, find_branch_tip
@@ -42,7 +42,8 @@ def open_output(project: OpenedProject, output: str) -> Iterator[OutputReader]:
     if not isinstance(project.output_files, GitWorkTree):
         yield GitOutputReader(project.output_files, output)
         return
-    with WorkTreeOutput(project.directory, output, project.output_files) as directory:
+    directory = WorkTreeOutput(project.directory, output, project.output_files)
+    with directory, lock_for_reading(directory):
         yield directory
 
 

@@ -11,13 +11,14 @@ import stat
 import subprocess
 import sys
 import threading
-from contextlib import suppress
+import time
+from contextlib import ExitStack, suppress
 from typing import TYPE_CHECKING, Any
 
 import pytest
 
 from kagent_render.common.fs import OutputBlockedError, OutputEntry, OutputEntryKind, OutputError
-from kagent_render.pipeline.output.disk import DiskOutput, lock_output
+from kagent_render.pipeline.output.disk import DiskOutput, lock_for_reading, lock_output
 from kagent_render.pipeline.output.sync import compare_output, write_plan
 from tests.render.compiler.output.outputs import AFTER, BEFORE, find_inconsistencies, plan_of
 from tests.support import LINUX_ONLY, REPOSITORY
@@ -372,6 +373,33 @@ def test_second_lock_succeeds_after_release(tmp_path: Path) -> None:
             order.append("first")
         thread.join(30)
     assert order == ["first", "second"]
+
+
+def test_readers_share_the_lock(tmp_path: Path, output: DiskOutput) -> None:
+    write_plan(ONE, output)
+    with DiskOutput(tmp_path, "rendered") as second, lock_for_reading(output), lock_for_reading(second):
+        assert not compare_output(ONE, second).stale
+
+
+def test_reader_waits_for_the_writer(
+    tmp_path: Path, output: DiskOutput, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    with DiskOutput(tmp_path, "rendered") as writer, ExitStack() as writing:
+        writing.enter_context(lock_output(writer, fail_on_wait))
+
+        def finish_writing(_: float) -> None:
+            write_plan(ONE, writer)
+            writing.close()
+
+        monkeypatch.setattr(time, "sleep", finish_writing)
+        with lock_for_reading(output):
+            assert not compare_output(ONE, output).stale
+
+
+def test_reader_does_not_create_the_directory(tmp_path: Path, output: DiskOutput) -> None:
+    with lock_for_reading(output):
+        assert output.entries() == []
+    assert list(tmp_path.iterdir()) == []
 
 
 def test_different_directories_lock_independently(tmp_path: Path) -> None:
