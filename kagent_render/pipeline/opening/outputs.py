@@ -38,7 +38,10 @@ _CONFLICT_MARKER: Final = b"<<<<<<< "
 
 @contextmanager
 def open_output(project: OpenedProject, output: str) -> Iterator[OutputReader]:
-    """Open the existing output directory of a project for reading."""
+    """Open the existing output directory of a project for reading.
+
+    A `render` in another process cannot write it meanwhile, so close it before any slow step.
+    """
     if not isinstance(project.output_files, GitWorkTree):
         yield GitOutputReader(project.output_files, output)
         return
