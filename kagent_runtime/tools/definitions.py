@@ -15,12 +15,16 @@ from kagent_runtime.tools.pins import Definition
 from kagent_runtime.tools.responses import list_raw_tools, read_original
 
 
-async def read_definitions(client: Client) -> tuple[dict[str, Definition], list[str]]:
-    """Return a server's valid definitions by name, and its other tools' names. Raise the SDK's errors."""
+async def read_definitions(client: Client, max_tools: float) -> tuple[dict[str, Definition], list[str]]:
+    """Return a server's valid definitions by name, and its other tools' names. Raise the SDK's errors.
+
+    No further page is requested once more than `max_tools` tools have been listed.
+    """
     offered: dict[str, Definition] = {}
     listed, cursors = set[str](), set[str | None]()
     cursor = None
-    while cursor not in cursors:  # Some servers repeat the cursor of their last page.
+    # Some servers repeat the cursor of their last page.
+    while cursor not in cursors and len(listed) <= max_tools:
         cursors.add(cursor)
         try:
             page = await client.list_tools(cursor=cursor, cache_mode="bypass")

@@ -237,3 +237,13 @@ def test_page_that_fails_is_not_taken_for_the_end(second: Json) -> None:
 
     with scripted({"tools/list": list_page}) as params, pytest.raises(ToolError):
         list_names(params)
+
+
+def test_listing_ends_at_the_limit_even_if_the_pages_never_do() -> None:
+    def list_page(params: Json) -> Json:
+        number = int(params.get("cursor", 0))
+        return page(f"tool_{number}", nextCursor=str(number + 1))
+
+    with scripted({"tools/list": list_page}) as params:
+        found, invalid = asyncio.run(list_definitions("desk", params, sse=False, max_tools=2))
+    assert (len(found), invalid) == (3, [])
