@@ -22,9 +22,12 @@ from kagent_render.manifests.envelope import (
     check_variables,
 )
 from kagent_render.manifests.hub import ConfigMap, Secret
+from kagent_render.manifests.sizes import check_size
 
 
 def _decode_config_map(document: Document) -> ConfigMap | list[Diagnostic]:
+    if oversized := check_size(document):
+        return oversized
     encrypted = _check_embedded_files(document) or check_not_encrypted(document)
     if errors := encrypted + check_variables(document):
         return errors

@@ -15,9 +15,9 @@ from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.formats.document import Document, as_mapping
 from kagent_render.common.formats.fields import get_field, walk_fields
 from kagent_render.common.values import group_by
-from kagent_render.compiler.resolve.prompts import MAX_PROMPT_LENGTH
 from kagent_render.manifests.hub import KAGENT_V1_GROUP
 from kagent_render.manifests.objects import is_data_reference, is_primary
+from kagent_render.manifests.sizes import check_size
 from kagent_render.redaction.evidence import find_evidence
 from kagent_render.redaction.names import PROSE
 
@@ -33,21 +33,18 @@ _HINTS: Final = {
 
 def find_literals(documents: Sequence[Document]) -> Iterator[tuple[Document, FieldPath]]:
     """Yield the fields with credentials, in kagent's objects and in the ConfigMaps that those refer to."""
+    # An oversized manifest reaches no lock, and searching it would delay its refusal by seconds.
+    documents = [document for document in documents if not check_size(document)]
     by_name = group_by(documents, lambda found: (found.ref.kind, found.ref.namespace, found.ref.name))
     for document in filter(is_primary, documents):
         annotations = get_field(document.value, "metadata", "annotations")
         copied = {"metadata": {"annotations": annotations}, "spec": document.value.get("spec")}
         for field, text in walk_fields(copied):
-            if _has_credential(_name_field(copied, field), text):
+            if find_evidence(_name_field(copied, field), text):
                 yield document, field
             if is_data_reference(field):
                 for config_map in by_name.get(("ConfigMap", document.ref.namespace, text), ()):
                     yield from _search_config_map(config_map, copied, field[:-1])
-
-
-def _has_credential(name: str, text: str) -> bool:
-    # No sandbox can get a longer value, and searching all of it would delay its refusal by seconds.
-    return bool(find_evidence(name, text[:MAX_PROMPT_LENGTH]))
 
 
 def _name_field(manifest: Any, field: FieldPath) -> str:
@@ -82,7 +79,7 @@ def _search_config_map(
         if selected not in (None, key):
             continue
         names = [name] if name in PROSE else [name or key, key]
-        if any(_has_credential(used_as, str(text)) for used_as in names):
+        if any(find_evidence(used_as, str(text)) for used_as in names):
             yield config_map, ("data", key)
 
 

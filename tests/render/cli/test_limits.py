@@ -2,18 +2,21 @@
 
 from __future__ import annotations
 
+import itertools
 import random
 import re
 from pathlib import Path
 
 import pytest
 
+from kagent_render.manifests.sizes import MAX_MANIFEST_LENGTH, MAX_MANIFEST_STRINGS
 from kagent_render.pipeline.output import disk, locking
 from tests.git_repositories import git
-from tests.render.repository import AGENTS, Repository, config
+from tests.render.repository import AGENTS, OLD_AGENTS, PROMPTS, Repository, config
 from tests.running import run
 
 _HUGE = "ü" * (1024 * 1024 + 1)
+_OVERSIZED = "ü" * (MAX_MANIFEST_LENGTH + 1)
 _PROMPT = "      systemPromptFrom:\n        name: prompts\n        key: prompt.md\n"
 _SKILL = "---\nname: triage\ndescription: Sorts parcels.\n---\nSort them.\n"
 
@@ -39,6 +42,65 @@ def list_reasons(repository: Repository) -> list[str]:
 def test_huge_prompt_is_refused_once(repository: Repository, old: str, new: str) -> None:
     repository.write({"agents.yaml": AGENTS.replace(old, new)})
     assert list_reasons(repository) == ["RevisionTooLarge"]
+
+
+def test_prompt_that_agents_share_is_refused_once(repository: Repository) -> None:
+    agent = AGENTS.split("---\n")[2]
+    others = "".join("---\n" + agent.replace("clerk", name) for name in ("porter", "night-porter"))
+    repository.write({"agents.yaml": AGENTS.replace("Help.", "ü" * 200_000) + others})
+    errors = run("render", cwd=repository.path).err
+    assert errors.count("error[") == 1
+    assert "error[RevisionTooLarge]: the prompt has 400,000 bytes" in errors
+
+
+_OLD_PROMPT = "systemMessageFrom: {type: ConfigMap, name: prompts, key: prompt.md}"
+_OLD_WITH_CONFIG_MAP = OLD_AGENTS.replace("systemMessage: Help.", _OLD_PROMPT) + "---\n" + PROMPTS
+_MANY = "[" + "a, " * MAX_MANIFEST_STRINGS + "]"
+_OVERSIZED_MANIFESTS = {
+    "spec.template.inline.description": (AGENTS, _PROMPT, f"{_PROMPT}      description: {_OVERSIZED}\n"),
+    "spec.template.inline": (AGENTS, _PROMPT, f"{_PROMPT}      ? {_OVERSIZED}\n      : long key\n"),
+    "spec.model": (AGENTS, "gpt-5-mini", _OVERSIZED),
+    "data[prompt.md]": (AGENTS, "Help.", _OVERSIZED),
+    "spec.template.inline.tools": (AGENTS, _PROMPT, f"{_PROMPT}      tools: {_MANY}\n"),
+}
+_OVERSIZED_OLD_MANIFESTS = {
+    "spec.declarative.systemMessage": (OLD_AGENTS, "Help.", _OVERSIZED),
+    "spec.model": (OLD_AGENTS, "gpt-5-mini", _OVERSIZED),
+    "data[prompt.md]": (_OLD_WITH_CONFIG_MAP, "Help.", _OVERSIZED),
+    "spec.declarative.tools": (OLD_AGENTS, "[]", _MANY),
+}
+
+
+@pytest.mark.parametrize(
+    ("target", "field"),
+    [
+        *itertools.product(("ateapi/v1", "kagent/v1"), _OVERSIZED_MANIFESTS),
+        *itertools.product(("kagent/v0",), _OVERSIZED_OLD_MANIFESTS),
+    ],
+)
+def test_oversized_manifest_is_refused_once_at_its_bulk(
+    repository: Repository, target: str, field: str
+) -> None:
+    text, old, new = (_OVERSIZED_OLD_MANIFESTS if target == "kagent/v0" else _OVERSIZED_MANIFESTS)[field]
+    repository.write({"kagent-render.yaml": config(target=target), "agents.yaml": text.replace(old, new)})
+    result = run("render", cwd=repository.path)
+    reason = "InvalidSpec" if field.endswith("tools") else "RevisionTooLarge"
+    assert (result.status, re.findall(r"(?:error|warning)\[(\w+)", result.err)) == (1, [reason])
+    assert f" at {field}\n" in result.err
+
+
+def test_config_map_is_limited_only_by_the_values_of_one_that_is_used(repository: Repository) -> None:
+    many_prompts = AGENTS.replace("Help.}", f"Help., one.md: {_HUGE}, two.md: {_HUGE}}}")
+    dashboards = PROMPTS.replace("prompts", "dashboards").replace("Help.", _OVERSIZED)
+    repository.write({"agents.yaml": f"{many_prompts}---\n{dashboards}"})
+    assert list_reasons(repository) == []
+
+
+def test_credential_is_found_at_the_end_of_the_longest_value(repository: Repository) -> None:
+    prompt = "Help. " * (MAX_MANIFEST_LENGTH // 7) + "Send the header Bearer Zx81Kq0Pw7Lm3Nv5B9Rt2Yc6."
+    manifests = OLD_AGENTS.replace("Help.", prompt)
+    repository.write({"kagent-render.yaml": config(target="kagent/v0"), "agents.yaml": manifests})
+    assert list_reasons(repository) == ["CredentialLiteral"]
 
 
 def test_huge_text_that_no_agent_gets_is_accepted(repository: Repository) -> None:

@@ -33,6 +33,7 @@ from kagent_render.manifests.headers import check_header
 from kagent_render.manifests.hub import ObjectKey, Reference, admits_other_namespaces
 from kagent_render.manifests.misplaced import find_homes, format_move_hint
 from kagent_render.manifests.prompt_hints import check_prompt, suggest_prompt_field
+from kagent_render.manifests.sizes import check_size
 from kagent_render.manifests.v0_fields import (
     AGENT_FIELDS,
     SPEC_FIELDS,
@@ -48,6 +49,9 @@ _COMMIT = re.compile(r"[0-9a-f]{40}|[0-9a-f]{64}")
 
 def check_types(agent: Document) -> Iterator[Diagnostic]:
     """Yield errors that prevent reading a kagent 0.x agent, such as a field of the wrong type."""
+    if oversized := check_size(agent):  # No cluster can store it, so it cannot be running without a review.
+        yield from oversized
+        return
     yield from check_readable(agent)
     for field, expected in find_wrong_types(agent.value.get("spec"), AGENT_FIELDS, ("spec",)):
         name = ".".join(step for step in agent.source_field(field) if isinstance(step, str))

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from kagent_render.compiler.adapters.base import largest_field
-from kagent_render.compiler.targets.base import MAX_CONFIG_BYTES
+from kagent_render.compiler.model.target import MAX_CONFIG_BYTES
 from tests.render.compiler.boundaries import agent, bundle, compile_lead, documents_of, template
 from tests.render.compiler.claude import ANTHROPIC, claude
 from tests.render.compiler.codex import OPENAI, codex

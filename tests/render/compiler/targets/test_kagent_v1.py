@@ -205,6 +205,7 @@ def test_accepts_what_the_controller_accepts(tmp_path: Path, layers: list[Overri
 UNSUPPORTED = "CapabilityUnsupported"
 REPORTED: dict[str, tuple[list[Overrides], str, str]] = {
     "large prompt": ([{"root": {"systemPrompt": "é" * 140_000}}], "RevisionTooLarge", "systemPrompt"),
+    "large description": ([{"root": {"description": "é" * 140_000}}], "RevisionTooLarge", "description"),
     "33 variables": ([env(*(f"V{index}" for index in range(23)))], "EnvLimitExceeded", "env[22].name"),
     "bootstrap variable": ([env("KAGENT_BOOTSTRAP_JSON")], "ReservedEnvName", "env[0].name"),
     "Claude variable": ([CLAUDE, env("IS_SANDBOX")], "ReservedEnvName", "env[0].name"),
