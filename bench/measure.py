@@ -40,13 +40,14 @@ def take_rounds(rounds: int) -> Iterator[int]:
 def run(
     *command: str | Path,
     status: int = 0,
+    error: str = "",
     environment: Mapping[str, str] | None = None,
     directory: Path | None = None,
 ) -> Cost:
     """Run a command, and return its cost with that of its children.
 
     Raises:
-        RuntimeError: The exit code is not `status`.
+        RuntimeError: The exit code is not `status`, or standard error does not contain `error`.
     """
     start = time.perf_counter()
     process = subprocess.Popen(
@@ -61,9 +62,11 @@ def run(
     with process.stderr:
         stderr = process.stderr.read().decode()
     cpu_seconds = wait(process)
+    words = " ".join(map(str, command))
     if process.returncode != status:
-        words = " ".join(map(str, command))
         raise RuntimeError(f"`{words}` ended with {process.returncode} instead of {status}: {stderr}")
+    if error not in stderr:
+        raise RuntimeError(f"`{words}` did not say `{error}`: {stderr}")
     return Cost(time.perf_counter() - start, cpu_seconds)
 
 

@@ -18,6 +18,7 @@ from bench.growth.leaks import leaks
 from bench.growth.open_streams import open_streams
 from bench.growth.pages import pages
 from bench.growth.questions import questions
+from bench.growth.refusals import refusals
 from bench.growth.renewals import renewals
 from bench.growth.results import Result, Size
 from bench.growth.rollout import rollout
@@ -31,6 +32,7 @@ from bench.measure import temporary_directory
 BENCHMARKS: dict[str, Callable[[Path, Size], Iterator[Result]]] = {
     "agents": agents,
     "commands": commands,
+    "refusals": refusals,
     "large-repository": large_repository,
     "awkward-text": awkward_text,
     "shared-skills": shared_skills,

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from bench.growth import __main__ as growth
-from bench.growth.commands import APPLY_COMMANDS, NOT_TIMED, RENDER_COMMANDS, TOOLS_COMMANDS
+from bench.growth.commands import APPLY_COMMANDS, NOT_TIMED, RENDER_COMMANDS, STAGED_COMMANDS, TOOLS_COMMANDS
 from bench.installation import CURRENT, Installation
 from bench.measure import Cost
 from bench.speed import __main__ as speed
@@ -39,7 +39,8 @@ def test_growth_prints_a_verdict(capsys: pytest.CaptureFixture[str]) -> None:
 
 def test_every_command_is_timed_or_has_a_reason_not_to_be() -> None:
     sections = [*render_program.COMMANDS.values(), *apply_program.COMMANDS.values()]
-    timed = {command.split()[0] for command in (*RENDER_COMMANDS, *APPLY_COMMANDS, *TOOLS_COMMANDS)}
+    commands = (*RENDER_COMMANDS, *APPLY_COMMANDS, *TOOLS_COMMANDS, *STAGED_COMMANDS)
+    timed = {command.split()[0] for command in commands}
     assert {name for section in sections for name in section} == timed | NOT_TIMED.keys()
 
 

@@ -1,0 +1,89 @@
+"""Check that input far past a limit is refused quickly, by a process that has little memory."""
+
+from __future__ import annotations
+
+import shlex
+import statistics
+import sys
+from collections.abc import Callable, Iterator
+from functools import partial
+from pathlib import Path
+
+from bench.growth.results import Result, Size
+from bench.installation import CURRENT
+from bench.measure import Cost, run
+from tests.git_repositories import git
+from tests.local.cli import stdio_server
+from tests.render.repository import AGENTS, OLD_AGENTS, Repository, config
+
+LIMIT_SECONDS = 2.0
+
+_CAP_MEMORY = ("prlimit", f"--as={1 << 30}")
+_ROUNDS = 3
+_PROMPT = "      systemPromptFrom:\n        name: prompts\n        key: prompt.md\n"
+_SERVER = """\
+---
+apiVersion: api.kagent.dev/v1alpha3
+kind: RemoteMCPServer
+metadata: {name: cluster}
+spec: {description: The cluster's tools., url: "https://mcp.example.com/mcp"}
+"""
+_TOOL = "      - mcp: {server: {kind: RemoteMCPServer, name: cluster}}\n"
+_SUB_AGENT = "tools: [{{subAgent: {{name: next, description: Helps., templateRef: {{name: t{number}}}}}}}]"
+_TEMPLATE = """\
+---
+apiVersion: api.kagent.dev/v1alpha3
+kind: AgentTemplate
+metadata: {{name: t{number}}}
+spec: {{modelConfig: {{name: model}}, systemPrompt: Help., {tools}}}
+"""
+
+
+def refusals(directory: Path, _size: Size) -> Iterator[Result]:
+    """Time one refusal of each kind. The figure is in CPU seconds."""
+    git(directory, "init", "--quiet")
+    repository = Repository(directory)
+    (directory / "triage").mkdir()
+    (directory / "triage/SKILL.md").write_text("---\nname: triage\ndescription: Sorts parcels.\n---\nSort.\n")
+    (directory / "triage/model.bin").write_bytes(bytes(33 << 20))
+    for name, target, manifests, reason in _list_inputs():
+        repository.write({"kagent-render.yaml": config(target=target), "agents.yaml": manifests})
+        command = (CURRENT.kagent_render, "render", "--offline", "--no-cache")
+        yield _time(name, partial(run, *_CAP_MEMORY, *command, status=1, error=reason, directory=directory))
+
+    repository.write({"kagent-render.yaml": config(), "agents.yaml": _add(f"tools:\n{_TOOL}") + _SERVER})
+    server = f"--mcp=cluster={shlex.join([sys.executable, stdio_server.__file__, '20000'])}"
+    pin = (*_CAP_MEMORY, CURRENT.kagent_apply, "tools", "pin", server)
+    yield _time(
+        "a server with 20,000 tools", partial(run, *pin, status=2, error="limit", directory=directory)
+    )
+
+
+def _list_inputs() -> Iterator[tuple[str, str, str, str]]:
+    """Yield the description, target and manifests of each project, and why `render` must refuse it."""
+    text = "Sortiere die Päckchen nach Gewicht, und antworte. " * 490_000
+    for name, target, manifests in (
+        ("a prompt", "ateapi/v1", AGENTS.replace(_PROMPT, f"      systemPrompt: {text}\n")),
+        ("a ConfigMap", "ateapi/v1", AGENTS.replace("Help.", f'"{text}"')),
+        ("a kagent 0.x prompt", "kagent/v0", OLD_AGENTS.replace("Help.", text)),
+        ("a description", "kagent/v1", _add(f"description: {text}\n")),
+    ):
+        yield f"{name} of 25 MB", target, manifests, "RevisionTooLarge"
+    yield "20,000 entries in `tools`", "ateapi/v1", _add(f"tools:\n{_TOOL * 20_000}") + _SERVER, "InvalidSpec"
+    skills = "skills: [{name: triage, source: {path: triage}}]\n"
+    yield "a skill of 33 MiB", "ateapi/v1", _add(skills), "ArtifactTooLarge"
+    chain = _add(_SUB_AGENT.format(number=1) + "\n")
+    for number in range(1, 1500):
+        chain += _TEMPLATE.format(number=number, tools=_SUB_AGENT.format(number=number + 1))
+    chain += _TEMPLATE.format(number=1500, tools="")
+    yield "a chain of 1,500 sub-agents", "ateapi/v1", chain, "TreeTooLarge"
+
+
+def _add(field: str) -> str:
+    """Return the manifests of one agent, with another field in its template."""
+    return AGENTS.replace(_PROMPT, f"{_PROMPT}      {field}")
+
+
+def _time(name: str, refuse: Callable[[], Cost]) -> Result:
+    seconds = statistics.median(refuse().cpu_seconds for _ in range(_ROUNDS))
+    return Result(f"refusing {name}", seconds, LIMIT_SECONDS, "CPU seconds, within 1 GiB")
