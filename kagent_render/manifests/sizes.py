@@ -13,36 +13,51 @@ from typing import Any, Final
 from kagent_render.common.diagnostics.model import Diagnostic, FieldPath
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.formats.document import Document, as_mapping
-from kagent_render.common.formats.fields import walk_strings
+from kagent_render.common.formats.fields import get_field, walk_strings
 
-MAX_MANIFEST_LENGTH: Final = 1536 * 1024
-"""In characters. By default, etcd stores no object with more bytes than this."""
+MAX_MANIFEST_LENGTH: Final = 1_600_000
+"""In characters. This is just above the 1.5 MiB that etcd stores for one object by default."""
 
 MAX_MANIFEST_STRINGS: Final = 20_000
-"""Counts keys as well as values. An agent that fills every list of its schema needs about a third of this."""
+"""Keys count too. An agent with 50 servers, and with 50 tools from each, has about 3,000."""
+
+_LOWER_LIMITS: Final = "most fields have far lower limits (see docs/reference/manifests.md#limits)"
 
 
 def check_size(document: Document) -> list[Diagnostic]:
     """Report a manifest that has too much text or too many entries, at the field that holds most of them."""
-    # One ConfigMap may hold the prompts of many agents without ever being applied to a cluster. Each agent
-    # reads only its own keys, so the values are measured one by one.
+    # One ConfigMap may hold the prompts of many agents without ever being applied to a cluster, so its
+    # total size says nothing about a mistake.
     if document.ref.kind == "ConfigMap":
         errors = []
         for key, value in as_mapping(document.value.get("data")).items():
-            if (size := _count_characters(value)) > MAX_MANIFEST_LENGTH:
-                errors.append(_report_length(document, ("data", key), "this value", size))
+            if (length := _count_characters(value)) > MAX_MANIFEST_LENGTH:
+                errors.append(_report_length(document, ("data", key), "this value", length))
         return errors
 
-    subject = f"this {document.ref.kind}"
-    if (size := _count_characters(document.value)) > MAX_MANIFEST_LENGTH:
-        field = _find_bulk(document.value, _count_characters, size)
-        return [_report_length(document, field, subject, size)]
-    if (count := _count_strings(document.value)) > MAX_MANIFEST_STRINGS:
-        message = f"{subject} has {count:,} keys and values, but the limit is {MAX_MANIFEST_STRINGS:,}"
-        field = _find_bulk(document.value, _count_strings, count)
-        hint = "remove entries; docs/reference/manifests.md#limits says how many fit"
-        return [document.diagnostic(Reason.INVALID_SPEC, field, message, hint=hint, sensitive=True)]
+    subject, copied = f"this {document.ref.kind}", select_copied(document)
+    if (length := _count_characters(copied)) > MAX_MANIFEST_LENGTH:
+        return [_report_length(document, _find_bulk(copied, _count_characters, length), subject, length)]
+    if (count := _count_strings(copied)) > MAX_MANIFEST_STRINGS:
+        error = document.diagnostic(
+            Reason.INVALID_SPEC,
+            _find_bulk(copied, _count_strings, count),
+            f"{subject} has too many entries: {count:,} keys and strings in all,"
+            f" but no manifest may have more than {MAX_MANIFEST_STRINGS:,}",
+            hint=f"remove entries here; {_LOWER_LIMITS}",
+            sensitive=True,
+        )
+        return [error]
     return []
+
+
+def select_copied(document: Document) -> dict[str, Any]:
+    """Return the free-form parts of one of kagent's objects that a lock can copy.
+
+    An object that was exported from a cluster also has a `status`, which may list thousands of tools.
+    """
+    annotations = get_field(document.value, "metadata", "annotations")
+    return {"metadata": {"annotations": annotations}, "spec": document.value.get("spec")}
 
 
 def _count_characters(value: Any) -> int:
@@ -62,11 +77,11 @@ def _find_bulk(value: Any, measure: Callable[[Any], int], total: int) -> FieldPa
     return ()
 
 
-def _report_length(document: Document, field: FieldPath, subject: str, size: int) -> Diagnostic:
+def _report_length(document: Document, field: FieldPath, subject: str, length: int) -> Diagnostic:
     return document.diagnostic(
         Reason.REVISION_TOO_LARGE,
         field,
-        f"{subject} has {size:,} characters, but a Kubernetes object can hold only 1.5 MiB",
-        hint="shorten the text; long instructions belong in a skill",
+        f"{subject} has {length:,} characters, but none may have more than {MAX_MANIFEST_LENGTH:,}",
+        hint=f"shorten the text here; {_LOWER_LIMITS}",
         sensitive=True,
     )

@@ -17,7 +17,7 @@ from kagent_render.common.formats.fields import get_field, walk_fields
 from kagent_render.common.values import group_by
 from kagent_render.manifests.hub import KAGENT_V1_GROUP
 from kagent_render.manifests.objects import is_data_reference, is_primary
-from kagent_render.manifests.sizes import check_size
+from kagent_render.manifests.sizes import check_size, select_copied
 from kagent_render.redaction.evidence import find_evidence
 from kagent_render.redaction.names import PROSE
 
@@ -37,8 +37,7 @@ def find_literals(documents: Sequence[Document]) -> Iterator[tuple[Document, Fie
     documents = [document for document in documents if not check_size(document)]
     by_name = group_by(documents, lambda found: (found.ref.kind, found.ref.namespace, found.ref.name))
     for document in filter(is_primary, documents):
-        annotations = get_field(document.value, "metadata", "annotations")
-        copied = {"metadata": {"annotations": annotations}, "spec": document.value.get("spec")}
+        copied = select_copied(document)
         for field, text in walk_fields(copied):
             if find_evidence(_name_field(copied, field), text):
                 yield document, field

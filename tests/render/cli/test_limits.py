@@ -89,6 +89,28 @@ def test_oversized_manifest_is_refused_once_at_its_bulk(
     assert f" at {field}\n" in result.err
 
 
+def test_status_of_an_exported_object_does_not_count(repository: Repository) -> None:
+    repository.write(
+        {"agents.yaml": AGENTS.replace("Key: token\n", f"Key: token\nstatus: {{all: {_MANY}}}\n")}
+    )
+    assert list_reasons(repository) == []
+
+
+def test_oversized_old_object_is_reported_even_if_unused(repository: Repository) -> None:
+    server = "---\napiVersion: kagent.dev/v1alpha1\nkind: ToolServer\nmetadata: {name: desk}\n"
+    manifests = f"{OLD_AGENTS}{server}spec: {{description: {_OVERSIZED}}}\n"
+    repository.write({"kagent-render.yaml": config(target="kagent/v0"), "agents.yaml": manifests})
+    assert list_reasons(repository) == ["RevisionTooLarge"]
+
+
+def test_caller_of_an_oversized_old_agent_keeps_its_lock(repository: Repository) -> None:
+    caller = OLD_AGENTS.split("---\n")[1].replace("clerk", "boss").replace("[]", "[{agent: {name: clerk}}]")
+    manifests = f"{OLD_AGENTS.replace('Help.', _OVERSIZED)}---\n{caller}"
+    repository.write({"kagent-render.yaml": config(target="kagent/v0"), "agents.yaml": manifests})
+    assert run("render", "--keep-going", cwd=repository.path).status == 1
+    assert [path.name for path in (repository.path / "rendered/shop/agent").iterdir()] == ["boss"]
+
+
 def test_config_map_is_limited_only_by_the_values_of_one_that_is_used(repository: Repository) -> None:
     many_prompts = AGENTS.replace("Help.}", f"Help., one.md: {_HUGE}, two.md: {_HUGE}}}")
     dashboards = PROMPTS.replace("prompts", "dashboards").replace("Help.", _OVERSIZED)

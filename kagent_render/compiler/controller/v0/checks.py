@@ -49,7 +49,7 @@ _COMMIT = re.compile(r"[0-9a-f]{40}|[0-9a-f]{64}")
 
 def check_types(agent: Document) -> Iterator[Diagnostic]:
     """Yield errors that prevent reading a kagent 0.x agent, such as a field of the wrong type."""
-    if oversized := check_size(agent):  # No cluster can store it, so it cannot be running without a review.
+    if oversized := check_size(agent):
         yield from oversized
         return
     yield from check_readable(agent)
