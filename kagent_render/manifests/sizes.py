@@ -36,9 +36,10 @@ def check_size(document: Document) -> list[Diagnostic]:
         return errors
 
     subject, copied = f"this {document.ref.kind}", select_copied(document)
-    if (length := _count_characters(copied)) > MAX_MANIFEST_LENGTH:
+    strings = list(walk_strings(copied, with_keys=True))
+    if (length := sum(map(len, strings))) > MAX_MANIFEST_LENGTH:
         return [_report_length(document, _find_bulk(copied, _count_characters, length), subject, length)]
-    if (count := _count_strings(copied)) > MAX_MANIFEST_STRINGS:
+    if (count := len(strings)) > MAX_MANIFEST_STRINGS:
         error = document.diagnostic(
             Reason.INVALID_SPEC,
             _find_bulk(copied, _count_strings, count),

@@ -9,6 +9,7 @@ from pathlib import Path
 
 import pytest
 
+from kagent_render.compiler.controller.v0.agents import MAX_CALL_DEPTH
 from kagent_render.manifests.sizes import MAX_MANIFEST_LENGTH, MAX_MANIFEST_STRINGS
 from kagent_render.pipeline.output import disk, locking
 from tests.git_repositories import git
@@ -154,6 +155,17 @@ def test_long_chain_of_sub_agents_is_refused_once(repository: Repository) -> Non
         text += f"spec: {{modelConfig: {{name: model}}, systemPrompt: Help., {tools}}}\n"
     repository.write({"agents.yaml": text})
     assert list_reasons(repository) == ["TreeTooLarge"]
+
+
+@pytest.mark.parametrize(("calls", "errors"), [(MAX_CALL_DEPTH, 0), (MAX_CALL_DEPTH + 5, 1)])
+def test_long_chain_of_old_agents_is_refused_once(repository: Repository, calls: int, errors: int) -> None:
+    text, agent = OLD_AGENTS.replace("clerk", "a0"), OLD_AGENTS.split("---\n")[1]
+    for number in range(calls):
+        tools = f"[{{agent: {{name: a{number}}}}}]"
+        text += "---\n" + agent.replace("clerk", f"a{number + 1}").replace("[]", tools)
+    repository.write({"kagent-render.yaml": config(target="kagent/v0"), "agents.yaml": text})
+    result = run("render", cwd=repository.path)
+    assert (result.status, re.findall(r"error\[(\w+)", result.err)) == (errors, ["TreeTooLarge"] * errors)
 
 
 @pytest.mark.parametrize("mebibytes", [[33], [26] * 4], ids=["one file", "all files"])
