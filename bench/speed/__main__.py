@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import argparse
+import math
 import os
 import platform
 import statistics
@@ -141,11 +142,12 @@ def alternate(timers: Sequence[Timer], rounds: int) -> list[list[Cost]]:
 
 def compare(ours: Sequence[Cost], peer: Sequence[Cost]) -> Cost:
     """Return the median ratios of the costs that were measured in the same round."""
-    pairs = list(zip(ours, peer, strict=True))
-    return Cost(
-        statistics.median(first.seconds / second.seconds for first, second in pairs),
-        statistics.median(first.cpu_seconds / second.cpu_seconds for first, second in pairs),
-    )
+    ratios, cpu_ratios = [], []
+    for first, second in zip(ours, peer, strict=True):
+        ratios.append(first.seconds / second.seconds)
+        # Linux counts a sandbox's CPU time in ticks of 10 ms, so a quick reply can seem to take none.
+        cpu_ratios.append(first.cpu_seconds / second.cpu_seconds if second.cpu_seconds else math.inf)
+    return Cost(statistics.median(ratios), statistics.median(cpu_ratios))
 
 
 def _format_median(costs: Sequence[Cost]) -> str:

@@ -64,6 +64,10 @@ def test_ratio_is_the_median_of_pairs_after_the_warm_up() -> None:
     assert speed.compare(*speed.alternate([ours.__next__, peer.__next__], 3)) == Cost(2, 0.5)
 
 
+def test_round_in_which_the_peer_used_no_measurable_cpu_time_has_the_highest_ratio() -> None:
+    assert speed.compare([Cost(1, 6)] * 3, [Cost(1, 3), Cost(1, 0), Cost(1, 2)]) == Cost(1, 3)
+
+
 @pytest.mark.parametrize(("cost", "status"), [(Cost(9, 1.19), 0), (Cost(1, 1.21), 1)])
 def test_only_more_cpu_time_than_the_base_commit_fails(
     cost: Cost, status: int, monkeypatch: pytest.MonkeyPatch
