@@ -1,8 +1,8 @@
 """Find the mistakes in a kagent 0.x agent.
 
 The cluster gets these manifests whatever we report, and an agent with an error has no lock for anyone to
-review. So only `check_types` reports errors, for a manifest that we cannot read. Everything else is a
-warning:
+review. So only `check_types` reports errors, for a manifest that we cannot read or that is far too large.
+Everything else here is a warning:
 
 - `check_fields` looks for likely typing mistakes, such as `toolName` instead of `toolNames`.
 - `check_dependencies` reports what the lock cannot pin, such as an image tag or an object that is not in Git.
