@@ -110,6 +110,7 @@ def test_caller_of_an_oversized_old_agent_keeps_its_lock(repository: Repository)
     repository.write({"kagent-render.yaml": config(target="kagent/v0"), "agents.yaml": manifests})
     assert run("render", "--keep-going", cwd=repository.path).status == 1
     assert [path.name for path in (repository.path / "rendered/shop/agent").iterdir()] == ["boss"]
+    assert "üüü" not in (repository.path / "rendered/shop/agent/boss/revision.lock.yaml").read_text()
 
 
 def test_config_map_is_limited_only_by_the_values_of_one_that_is_used(repository: Repository) -> None:
