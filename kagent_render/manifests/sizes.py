@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from typing import Any, Final
+from weakref import WeakKeyDictionary
 
 from kagent_render.common.diagnostics.model import Diagnostic, FieldPath
 from kagent_render.common.diagnostics.reasons import Reason
@@ -23,9 +24,18 @@ MAX_MANIFEST_STRINGS: Final = 20_000
 
 _LOWER_LIMITS: Final = "most fields have far lower limits (see docs/reference/manifests.md#limits)"
 
+_ERRORS: Final = WeakKeyDictionary[Document, tuple[Diagnostic, ...]]()
+"""The result for each manifest. Several steps ask for it, and measuring a huge manifest takes a while."""
+
 
 def check_size(document: Document) -> list[Diagnostic]:
     """Report a manifest that has too much text or too many entries, at the field that holds most of them."""
+    if document not in _ERRORS:
+        _ERRORS[document] = tuple(_measure(document))
+    return list(_ERRORS[document])
+
+
+def _measure(document: Document) -> list[Diagnostic]:
     # One ConfigMap may hold the prompts of many agents without ever being applied to a cluster, so its
     # total size says nothing about a mistake.
     if document.ref.kind == "ConfigMap":

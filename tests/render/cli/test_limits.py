@@ -90,6 +90,19 @@ def test_oversized_manifest_is_refused_once_at_its_bulk(
     assert f" at {field}\n" in result.err
 
 
+@pytest.mark.parametrize(
+    ("addition", "reason"),
+    [(f"# {_OVERSIZED}", "ValueAmbiguous"), (f"      description: {_OVERSIZED}", "RevisionTooLarge")],
+    ids=["huge comment", "oversized agent"],
+)
+def test_huge_file_is_searched_for_ambiguous_values_unless_it_is_refused(
+    repository: Repository, addition: str, reason: str
+) -> None:
+    manifests = AGENTS.replace("Help.}", "Help., day: 2024-10-21}")
+    repository.write({"agents.yaml": manifests.replace(_PROMPT, f"{_PROMPT}{addition}\n")})
+    assert list_reasons(repository) == [reason]
+
+
 def test_status_of_an_exported_object_does_not_count(repository: Repository) -> None:
     repository.write(
         {"agents.yaml": AGENTS.replace("Key: token\n", f"Key: token\nstatus: {{all: {_MANY}}}\n")}
