@@ -6,6 +6,7 @@ servers, with the help of these modules:
 
 - `connection.py` sends the requests, and `sessions.py` records which sessions were used or lost.
 - `definitions.py` reads a server's list of tools, and `pins.py` holds it to the list that is in Git.
+- `limits.py` says how much we read from a server.
 - `results.py` converts a tool's result to text.
 - `dedicated.py` calls Dedicated sub-agents.
 """

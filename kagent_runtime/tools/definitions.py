@@ -11,24 +11,35 @@ import contextlib
 from mcp import Client, MCPError, types
 from mcp.shared.exceptions import ConnectionClosedError, RequestTimeoutError
 
+from kagent_runtime.tools.limits import TOO_LARGE, ListLimits, ListTooLongError, describe_count
 from kagent_runtime.tools.pins import Definition
 from kagent_runtime.tools.responses import list_raw_tools, read_original
 
 
-async def read_definitions(client: Client, max_tools: float) -> tuple[dict[str, Definition], list[str]]:
-    """Return a server's valid definitions by name, and its other tools' names. Raise the SDK's errors.
+async def read_definitions(client: Client, limits: ListLimits) -> tuple[dict[str, Definition], list[str]]:
+    """Return a server's valid definitions by name, and its other tools' names.
 
-    No further page is requested once more than `max_tools` tools have been listed.
+    Raises:
+        ListTooLongError: The list exceeds `limits`, or one of its pages is too large.
+        MCPError: A request failed.
     """
-    offered: dict[str, Definition] = {}
-    listed, cursors = set[str](), set[str | None]()
+    listed, callable_tools = set[str](), list[Definition]()
+    cursors = set[str | None]()
     cursor = None
     # Some servers repeat the cursor of their last page.
-    while cursor not in cursors and len(listed) <= max_tools:
+    while cursor not in cursors:
+        if len(cursors) >= limits.pages:
+            raise ListTooLongError(
+                f"its list of tools has more than {limits.pages} pages",
+                "configure the server to put more tools on each page, and check that its last page has no"
+                " `nextCursor`",
+            )
         cursors.add(cursor)
         try:
             page = await client.list_tools(cursor=cursor, cache_mode="bypass")
         except MCPError as error:
+            if error.code == TOO_LARGE:
+                raise ListTooLongError(error.message) from None
             # MCP 2026-07-28 says that "" is a cursor. A server that refuses it meant that the list had ended.
             if cursor == "" and not isinstance(error, ConnectionClosedError | RequestTimeoutError):
                 break
@@ -38,9 +49,15 @@ async def read_definitions(client: Client, max_tools: float) -> tuple[dict[str, 
             name = str(tool.get("name"))
             listed.add(name)
             if name in callable_names:
-                with contextlib.suppress(ValueError):
-                    offered[name] = _parse_definition(tool)
+                callable_tools.append(tool)
+        if len(listed) > limits.tools:
+            raise ListTooLongError(describe_count(limits.tools))
         cursor = None if original.get("nextCursor") is None else str(original["nextCursor"])
+
+    offered: dict[str, Definition] = {}
+    for tool in callable_tools:
+        with contextlib.suppress(ValueError):
+            offered[str(tool.get("name"))] = _parse_definition(tool)
     return offered, sorted(listed - offered.keys())
 
 

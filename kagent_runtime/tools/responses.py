@@ -13,12 +13,15 @@ checks:
 from __future__ import annotations
 
 import json
+import math
 import re
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Callable
 from typing import Any, Final
 
 import httpx2
 from mcp import types
+
+from kagent_runtime.tools.limits import build_refusal, describe_count, describe_size
 
 _ORIGINAL: Final = "kagent.dev/original"
 _EVENT_END: Final = re.compile(rb"\n\n|\r\r|\n\r\n?")
@@ -28,8 +31,16 @@ _DATA_FIELD: Final = b"data:"
 Json = dict[str, Any]
 
 
-async def read_body(response: httpx2.Response, max_bytes: int) -> AsyncIterator[bytes]:
-    """Yield a response's body with its messages cleaned. Raise StreamError if it is too large."""
+async def read_body(
+    response: httpx2.Response,
+    max_bytes: int,
+    max_tools: float = math.inf,
+    on_overflow: Callable[[], object] = lambda: None,
+) -> AsyncIterator[bytes]:
+    """Yield a response's body with its messages cleaned, and an error in place of any that is too large.
+
+    After `max_bytes`, the rest of the body is not read, and `on_overflow` is called.
+    """
     is_stream = response.headers.get("content-type", "").lower().startswith("text/event-stream")
     # A successful GET is the event stream that stays open for the whole session, so its total is not limited.
     lasts_whole_session = response.request.method == "GET" and response.is_success
@@ -39,17 +50,22 @@ async def read_body(response: httpx2.Response, max_bytes: int) -> AsyncIterator[
         pending += chunk
         total += len(chunk)
         if (len(pending) if lasts_whole_session else total) > max_bytes:
-            raise httpx2.StreamError(f"the response is larger than {max_bytes >> 20} MiB")
+            on_overflow()
+            # We have not parsed the ID, but with Streamable HTTP, the SDK knows whose response this is.
+            refusal = json.dumps(build_refusal(describe_size(max_bytes))).encode()
+            if response.is_success:
+                yield b"data: %b\n\n" % refusal if is_stream else refusal
+            return
         while is_stream and (boundary := _EVENT_END.search(pending, start)):
             end = boundary.end()
-            yield _clean_event(bytes(pending[:end]))
+            yield _clean_event(bytes(pending[:end]), max_tools)
             del pending[:end]
             start = 0
     # The body of an HTTP error is quoted to the model as it is.
-    yield _clean_message(bytes(pending)) if response.is_success else bytes(pending)
+    yield _clean_message(bytes(pending), max_tools) if response.is_success else bytes(pending)
 
 
-def _clean_event(event: bytes) -> bytes:
+def _clean_event(event: bytes, max_tools: float) -> bytes:
     """Clean the message in a server-sent event, which may be spread over several `data` lines."""
     data, others = [], []
     for line in event.removeprefix(b"\xef\xbb\xbf").splitlines():  # A stream may start with a BOM.
@@ -57,23 +73,23 @@ def _clean_event(event: bytes) -> bytes:
             data.append(line.removeprefix(_DATA_FIELD).removeprefix(b" "))
         elif line:
             others.append(line)
-    data = _clean_message(b"\n".join(data)).split(b"\n") if data else []
+    data = _clean_message(b"\n".join(data), max_tools).split(b"\n") if data else []
     return b"\n".join([*others, *(b"data: " + line for line in data)]) + b"\n\n"
 
 
-def _clean_message(data: bytes) -> bytes:
+def _clean_message(data: bytes, max_tools: float) -> bytes:
     """Return a JSON-RPC message with U+FFFD for each broken character. Return other data unchanged."""
     try:
         message = json.loads(data.decode("utf-8-sig", "replace"), strict=False)
         if isinstance(message, dict) and message.keys() & {"result", "error"}:
-            message = _rebuild_response(message)
+            message = _rebuild_response(message, max_tools)
         text = json.dumps(message, ensure_ascii=False, separators=(",", ":"))
     except (ValueError, RecursionError):
         return data
     return text.encode("utf-16", "surrogatepass").decode("utf-16", "replace").encode()
 
 
-def _rebuild_response(message: Json) -> Json:
+def _rebuild_response(message: Json, max_tools: float) -> Json:
     """Return a valid JSON-RPC response. If it has both an error and a result, the error wins."""
     response = {"jsonrpc": "2.0", "id": message.get("id")}
     match message:
@@ -82,16 +98,16 @@ def _rebuild_response(message: Json) -> Json:
         case {"error": error} if error or "result" not in message:
             text = error if isinstance(error, str) else json.dumps(error, ensure_ascii=False)
             return response | {"error": {"code": types.INTERNAL_ERROR, "message": text}}
+        # The SDK would need about a second to copy and validate a page that we are going to refuse.
+        case {"result": {"tools": list(tools)}} if len(tools) > max_tools:
+            return build_refusal(describe_count(max_tools), message.get("id"))
         case {"result": dict(result)}:
             return response | {"result": result}
     return response | {"result": {"result": message["result"]}}
 
 
-async def shield_results(message: Any, call_next: Any, *, max_tools: float) -> Any:
-    """Reduce each result to what the SDK needs. This is middleware for the SDK's client.
-
-    The SDK gets nothing of a page with more than `max_tools` tools, because validating them would take long.
-    """
+async def shield_results(message: Any, call_next: Any) -> Any:
+    """Reduce each result to what the SDK needs. This is middleware for the SDK's client."""
     result = await call_next(message)
     # MCP 2026-07-28 requires these fields, and the SDK ignores them in earlier versions. We cache nothing.
     complete = {"resultType": "complete", "ttlMs": 0, "cacheScope": "private", "_meta": {_ORIGINAL: result}}
@@ -102,10 +118,7 @@ async def shield_results(message: Any, call_next: Any, *, max_tools: float) -> A
         case "server/discover":
             return complete | {"supportedVersions": result.get("supportedVersions"), "capabilities": {}}
         case "tools/list":
-            tools = list_raw_tools(result)
-            return complete | {
-                "tools": [] if len(tools) > max_tools else list(map(_minimal_definition, tools))
-            }
+            return complete | {"tools": list(map(_minimal_definition, list_raw_tools(result)))}
         case "tools/call" if result.get("resultType") != "input_required":
             return complete | {"content": []}
     return result

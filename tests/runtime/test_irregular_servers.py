@@ -18,7 +18,8 @@ import pytest
 from kagent_runtime.config import ServerParams
 from kagent_runtime.engine import Turn
 from kagent_runtime.tools.base import ToolError
-from kagent_runtime.tools.connection import Connection
+from kagent_runtime.tools.connection import Connection, UnavailableError
+from kagent_runtime.tools.limits import MAX_RESPONSE_BYTES, ListLimits, ListTooLongError
 from kagent_runtime.tools.mcp import list_definitions
 from kagent_runtime.tools.responses import read_body
 from kagent_runtime.tools.results import result_text
@@ -239,11 +240,63 @@ def test_page_that_fails_is_not_taken_for_the_end(second: Json) -> None:
         list_names(params)
 
 
-def test_listing_ends_at_the_limit_even_if_the_pages_never_do() -> None:
+def list_in_pages(tools: int, page_size: int) -> Callable[[Json], Json]:
     def list_page(params: Json) -> Json:
-        number = int(params.get("cursor", 0))
-        return page(f"tool_{number}", nextCursor=str(number + 1))
+        start = int(params.get("cursor", 0))
+        end = min(start + page_size, tools)
+        listed = [{"name": f"tool_{number}", "inputSchema": {}} for number in range(start, end)]
+        return {"result": {"tools": listed, "nextCursor": str(end) if end < tools else None}}
 
-    with scripted({"tools/list": list_page}) as params:
-        found, invalid = asyncio.run(list_definitions("desk", params, sse=False, max_tools=2))
-    assert (len(found), invalid) == (3, [])
+    return list_page
+
+
+def find_excess(list_page: Json | Callable[[Json], Json], transport: str, limits: ListLimits) -> str:
+    """Return which limit a server's list of tools exceeds."""
+    with scripted({"tools/list": list_page}, transport) as params, pytest.raises(UnavailableError) as refusal:
+        asyncio.run(list_definitions("desk", params, sse=transport == "sse", limits=limits))
+    assert isinstance(refusal.value.__cause__, ListTooLongError), refusal.value
+    assert str(refusal.value.__cause__) in str(refusal.value)
+    return str(refusal.value.__cause__)
+
+
+@pytest.mark.parametrize("page_size", [2, 6])
+def test_list_may_reach_both_limits(page_size: int) -> None:
+    limits = ListLimits(tools=6, pages=6 // page_size)
+    with scripted({"tools/list": list_in_pages(6, page_size)}) as params:
+        found, invalid = asyncio.run(list_definitions("desk", params, sse=False, limits=limits))
+    assert (len(found), invalid) == (6, [])
+
+
+@pytest.mark.parametrize("transport", ["json", "stream", "sse"])
+@pytest.mark.parametrize("page_size", [2, 7])
+def test_too_many_tools_are_refused_however_they_arrive(transport: str, page_size: int) -> None:
+    assert "more than 6 tools" in find_excess(list_in_pages(7, page_size), transport, ListLimits(tools=6))
+
+
+def test_listing_ends_even_if_the_pages_never_do_and_bring_no_new_tool() -> None:
+    cursors = []
+
+    def list_page(params: Json) -> Json:
+        cursors.append(params.get("cursor", ""))
+        return page("same", nextCursor=f"{cursors[-1]}x")
+
+    assert "more than 3 pages" in find_excess(list_page, "json", ListLimits(tools=6, pages=3))
+    assert cursors == ["", "x", "xx"]
+
+
+@pytest.mark.parametrize("transport", ["json", "stream", "sse"])
+def test_oversized_response_is_not_taken_for_a_broken_connection(transport: str) -> None:
+    flood = {"result": {"tools": [], "content": [], "padding": "x" * MAX_RESPONSE_BYTES}}
+    assert "larger than 16 MiB" in find_excess(flood, transport, ListLimits())
+    with scripted({"tools/call": flood}, transport) as params:
+        failure = call_tool(params, sse=transport == "sse")
+    assert "larger than 16 MiB" in failure
+    assert "may or may not have taken effect" in failure
+
+
+@pytest.mark.parametrize("transport", ["json", "stream", "sse"])
+def test_every_transport_has_the_same_limit(transport: str) -> None:
+    """The SDK's own limit for a server-sent event is only 1 MiB."""
+    large = {"result": {"content": [SAVED], "padding": "x" * (MAX_RESPONSE_BYTES - 1000)}}
+    with scripted({"tools/call": large}, transport) as params:
+        assert call_tool(params, sse=transport == "sse") == "Saved."
