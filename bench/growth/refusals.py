@@ -29,6 +29,15 @@ metadata: {name: cluster}
 spec: {description: The cluster's tools., url: "https://mcp.example.com/mcp"}
 """
 _TOOL = "      - mcp: {server: {kind: RemoteMCPServer, name: cluster}}\n"
+_SKILLS = "skills: [{name: triage, source: {path: triage}}]\n"
+_SERVERS = {
+    "20,000 tools": "20000",
+    "20,000 tools in a page of 10 MB": "20000 30000 450",
+    "20,000 tools in a page of 20 MB": "20000 30000 1000",
+    "20,000 tools in pages of 50": "20000 50 450",
+    "20,000 tools in pages of 10": "20000 10 450",
+}
+"""The arguments of `stdio_server` for each server."""
 _SUB_AGENT = "tools: [{{subAgent: {{name: next, description: Helps., templateRef: {{name: t{number}}}}}}}]"
 _TEMPLATE = """\
 ---
@@ -41,22 +50,38 @@ spec: {{modelConfig: {{name: model}}, systemPrompt: Help., {tools}}}
 
 def refusals(directory: Path, _size: Size) -> Iterator[Result]:
     """Time one refusal of each kind. The figure is in CPU seconds."""
+    for number, (name, target, manifests, reason) in enumerate(_list_inputs()):
+        repository = _commit_project(directory / str(number), target)
+        repository.write({"agents.yaml": manifests})
+        if _SKILLS in manifests:
+            repository.write(
+                {"triage/SKILL.md": "---\nname: triage\ndescription: Sorts parcels.\n---\nSort.\n"}
+            )
+            (repository.path / "triage/model.bin").write_bytes(bytes(33 << 20))
+        for command in ("render", "diff"):
+            words = (*_CAP_MEMORY, CURRENT.kagent_render, command, "--offline", "--no-cache")
+            refuse = partial(run, *words, status=1, error=reason, directory=repository.path)
+            yield _time(f"{name} in `{command}`", refuse)
+
+    repository = _commit_project(directory / "tools", "ateapi/v1")
+    repository.write({"agents.yaml": _add(f"tools:\n{_TOOL}") + _SERVER})
+    for name, arguments in _SERVERS.items():
+        server = f"--mcp=cluster={shlex.join([sys.executable, stdio_server.__file__])} {arguments}"
+        pin = (*_CAP_MEMORY, CURRENT.kagent_apply, "tools", "pin", server)
+        refuse = partial(run, *pin, status=2, error="exceeds a limit", directory=repository.path)
+        yield _time(f"a server with {name}", refuse)
+
+
+def _commit_project(directory: Path, target: str) -> Repository:
+    """Create a repository with one valid agent, with which `diff` can compare the refused version."""
+    directory.mkdir()
     git(directory, "init", "--quiet")
     repository = Repository(directory)
-    (directory / "triage").mkdir()
-    (directory / "triage/SKILL.md").write_text("---\nname: triage\ndescription: Sorts parcels.\n---\nSort.\n")
-    (directory / "triage/model.bin").write_bytes(bytes(33 << 20))
-    for name, target, manifests, reason in _list_inputs():
-        repository.write({"kagent-render.yaml": config(target=target), "agents.yaml": manifests})
-        command = (CURRENT.kagent_render, "render", "--offline", "--no-cache")
-        yield _time(name, partial(run, *_CAP_MEMORY, *command, status=1, error=reason, directory=directory))
-
-    repository.write({"kagent-render.yaml": config(), "agents.yaml": _add(f"tools:\n{_TOOL}") + _SERVER})
-    server = f"--mcp=cluster={shlex.join([sys.executable, stdio_server.__file__, '20000'])}"
-    pin = (*_CAP_MEMORY, CURRENT.kagent_apply, "tools", "pin", server)
-    yield _time(
-        "a server with 20,000 tools", partial(run, *pin, status=2, error="limit", directory=directory)
-    )
+    manifests = OLD_AGENTS if target == "kagent/v0" else AGENTS
+    repository.write({"kagent-render.yaml": config(target=target), "agents.yaml": manifests})
+    repository.render()
+    repository.commit()
+    return repository
 
 
 def _list_inputs() -> Iterator[tuple[str, str, str, str]]:
@@ -70,8 +95,7 @@ def _list_inputs() -> Iterator[tuple[str, str, str, str]]:
     ):
         yield f"{name} of 25 MB", target, manifests, "RevisionTooLarge"
     yield "20,000 entries in `tools`", "ateapi/v1", _add(f"tools:\n{_TOOL * 20_000}") + _SERVER, "InvalidSpec"
-    skills = "skills: [{name: triage, source: {path: triage}}]\n"
-    yield "a skill of 33 MiB", "ateapi/v1", _add(skills), "ArtifactTooLarge"
+    yield "a skill of 33 MiB", "ateapi/v1", _add(_SKILLS), "ArtifactTooLarge"
     chain = _add(_SUB_AGENT.format(number=1) + "\n")
     for number in range(1, 1500):
         chain += _TEMPLATE.format(number=number, tools=_SUB_AGENT.format(number=number + 1))
