@@ -6,14 +6,26 @@ from it, and we validate them here, one by one.
 
 from __future__ import annotations
 
-import contextlib
+import json
+from typing import Final
 
 from mcp import Client, MCPError, types
 from mcp.shared.exceptions import ConnectionClosedError, RequestTimeoutError
 
-from kagent_runtime.tools.limits import TOO_LARGE, ListLimits, ListTooLongError, describe_count
+from kagent_runtime.tools.limits import (
+    FEWER_TOOLS,
+    MAX_RESPONSE_BYTES,
+    TOO_LARGE,
+    TOO_MANY_TOOLS,
+    ListLimits,
+    ListTooLongError,
+)
 from kagent_runtime.tools.pins import Definition
 from kagent_runtime.tools.responses import list_raw_tools, read_original
+
+_LARGER_PAGES: Final = (
+    "configure the server to put more tools on each page, and check that its last page has no `nextCursor`"
+)
 
 
 async def read_definitions(client: Client, limits: ListLimits) -> tuple[dict[str, Definition], list[str]]:
@@ -23,49 +35,71 @@ async def read_definitions(client: Client, limits: ListLimits) -> tuple[dict[str
         ListTooLongError: The list exceeds `limits`, or one of its pages is too large.
         MCPError: A request failed.
     """
-    listed, callable_tools = set[str](), list[Definition]()
-    cursors = set[str | None]()
-    cursor = None
+    callable_tools: dict[str, Definition] = {}
+    listed, cursors = set[str](), set[str | None]()
+    cursor, size = None, 0
     # Some servers repeat the cursor of their last page.
     while cursor not in cursors:
         if len(cursors) >= limits.pages:
-            raise ListTooLongError(
-                f"its list of tools has more than {limits.pages} pages",
-                "configure the server to put more tools on each page, and check that its last page has no"
-                " `nextCursor`",
-            )
+            raise ListTooLongError(f"its list of tools has more than {limits.pages} pages", _LARGER_PAGES)
         cursors.add(cursor)
-        try:
-            page = await client.list_tools(cursor=cursor, cache_mode="bypass")
-        except MCPError as error:
-            if error.code == TOO_LARGE:
-                raise ListTooLongError(error.message) from None
-            # MCP 2026-07-28 says that "" is a cursor. A server that refuses it meant that the list had ended.
-            if cursor == "" and not isinstance(error, ConnectionClosedError | RequestTimeoutError):
-                break
-            raise
+        page = await _request_page(client, cursor, limits)
+        if page is None:
+            break
         original, callable_names = read_original(page), {tool.name for tool in page.tools}
         for tool in list_raw_tools(original):
             name = str(tool.get("name"))
             listed.add(name)
-            if name in callable_names:
-                callable_tools.append(tool)
+            # Of several tools with one name, the last valid one counts.
+            if name in callable_names and (name not in callable_tools or _parse_definition(tool)):
+                callable_tools[name] = tool
         if len(listed) > limits.tools:
-            raise ListTooLongError(describe_count(limits.tools))
+            raise _describe_too_many_tools(limits)
+        size += len(json.dumps(original, ensure_ascii=False, separators=(",", ":")))
+        if size > limits.mebibytes * 2**20:
+            raise ListTooLongError(f"its list of tools is larger than {limits.mebibytes} MiB")
         cursor = None if original.get("nextCursor") is None else str(original["nextCursor"])
 
+    # Validation comes last, so that a list which exceeds a limit is refused without it.
     offered: dict[str, Definition] = {}
-    for tool in callable_tools:
-        with contextlib.suppress(ValueError):
-            offered[str(tool.get("name"))] = _parse_definition(tool)
+    for name, tool in callable_tools.items():
+        if definition := _parse_definition(tool):
+            offered[name] = definition
     return offered, sorted(listed - offered.keys())
 
 
-def _parse_definition(listed: Definition) -> Definition:
-    """Return the parts of a tool's definition that are pinned in Git. Raise ValueError if one is invalid."""
+async def _request_page(
+    client: Client, cursor: str | None, limits: ListLimits
+) -> types.ListToolsResult | None:
+    """Return one page of the list, or None if the list turns out to have ended."""
+    try:
+        return await client.list_tools(cursor=cursor, cache_mode="bypass")
+    except MCPError as error:
+        if error.code == TOO_MANY_TOOLS:
+            raise _describe_too_many_tools(limits) from None
+        if error.code == TOO_LARGE:
+            message = f"a page of its list of tools is larger than {MAX_RESPONSE_BYTES >> 20} MiB"
+            raise ListTooLongError(message, f"{FEWER_TOOLS}, or to use smaller pages") from None
+        # MCP 2026-07-28 says that "" is a cursor. A server that refuses it meant that the list had ended.
+        if cursor == "" and not isinstance(error, ConnectionClosedError | RequestTimeoutError):
+            return None
+        raise
+
+
+def _describe_too_many_tools(limits: ListLimits) -> ListTooLongError:
+    return ListTooLongError(f"it offers more than {limits.tools:,} tools")
+
+
+def _parse_definition(listed: Definition) -> Definition | None:
+    """Return the parts of a tool's definition that are pinned in Git, or None if one of them is invalid."""
     fields = {key: listed.get(key) for key in ("name", "description", "annotations")}
-    tool = types.Tool.model_validate({**fields, "inputSchema": listed.get("inputSchema") or {}})
-    hints = tool.annotations and tool.annotations.model_dump(by_alias=True, exclude_none=True, mode="json")
+    try:
+        tool = types.Tool.model_validate({**fields, "inputSchema": listed.get("inputSchema") or {}})
+        hints = tool.annotations and tool.annotations.model_dump(
+            by_alias=True, exclude_none=True, mode="json"
+        )
+    except ValueError:
+        return None
     definition: Definition = {"name": tool.name}
     if tool.description:
         definition["description"] = tool.description

@@ -14,37 +14,38 @@ MAX_RESPONSE_BYTES: Final = 16 << 20
 """The size limit for one response of an MCP server, after decompression."""
 
 TOO_LARGE: Final = -41300
-"""The JSON-RPC error code for a response that we have dropped. JSON-RPC does not reserve this number."""
+"""The error code for a response that has too many bytes. JSON-RPC reserves neither this code nor the next."""
+
+TOO_MANY_TOOLS: Final = -41301
+"""The error code for a page that alone has more tools than the whole list may have."""
+
+SESSION_ENDED: Final = f"the session ended, because a response was larger than {MAX_RESPONSE_BYTES >> 20} MiB"
+"""The message for every waiting request, if all responses share one stream, as with stdio and SSE."""
+
+FEWER_TOOLS: Final = "configure the server to offer only the tools that your agents need"
 
 
 @dataclass(frozen=True, slots=True)
 class ListLimits:
-    """How many tools a server may list, and in how many pages. By default, only the timeout ends a list."""
+    """The limits on a server's list of tools. By default, only the timeout ends a list.
+
+    Attributes:
+        mebibytes: The size of all pages together, as JSON.
+    """
 
     tools: float = math.inf
     pages: float = math.inf
+    mebibytes: float = math.inf
 
 
 class ListTooLongError(Exception):
     """A server's list of tools exceeds a limit. The message names that limit, and `hint` says what to do."""
 
-    def __init__(
-        self, message: str, hint: str = "configure the server to offer only the tools that your agents need"
-    ) -> None:
+    def __init__(self, message: str, hint: str = FEWER_TOOLS) -> None:
         super().__init__(message)
         self.hint = hint
 
 
-def describe_size(max_bytes: int) -> str:
-    """Return the message about a response that has more than `max_bytes` bytes."""
-    return f"its response is larger than {max_bytes >> 20} MiB"
-
-
-def describe_count(max_tools: float) -> str:
-    """Return the message about a server that has more than `max_tools` tools."""
-    return f"it offers more than {max_tools:,} tools"
-
-
-def build_refusal(message: str, request_id: object = None) -> dict[str, Any]:
+def build_refusal(code: int, message: str, request_id: object = None) -> dict[str, Any]:
     """Return the JSON-RPC error that takes the place of a dropped response."""
-    return {"jsonrpc": "2.0", "id": request_id, "error": {"code": TOO_LARGE, "message": message}}
+    return {"jsonrpc": "2.0", "id": request_id, "error": {"code": code, "message": message}}

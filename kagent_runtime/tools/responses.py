@@ -21,7 +21,7 @@ from typing import Any, Final
 import httpx2
 from mcp import types
 
-from kagent_runtime.tools.limits import build_refusal, describe_count, describe_size
+from kagent_runtime.tools.limits import TOO_LARGE, TOO_MANY_TOOLS, build_refusal
 
 _ORIGINAL: Final = "kagent.dev/original"
 _EVENT_END: Final = re.compile(rb"\n\n|\r\r|\n\r\n?")
@@ -52,9 +52,13 @@ async def read_body(
         if (len(pending) if lasts_whole_session else total) > max_bytes:
             on_overflow()
             # We have not parsed the ID, but with Streamable HTTP, the SDK knows whose response this is.
-            refusal = json.dumps(build_refusal(describe_size(max_bytes))).encode()
+            problem = f"the response is larger than {max_bytes >> 20} MiB"
+            refusal = json.dumps(build_refusal(TOO_LARGE, problem)).encode()
             if response.is_success:
                 yield b"data: %b\n\n" % refusal if is_stream else refusal
+            # If this stream ended normally, the SDK would ask for the same event again and again.
+            if lasts_whole_session:
+                raise httpx2.StreamError(problem)
             return
         while is_stream and (boundary := _EVENT_END.search(pending, start)):
             end = boundary.end()
@@ -100,7 +104,7 @@ def _rebuild_response(message: Json, max_tools: float) -> Json:
             return response | {"error": {"code": types.INTERNAL_ERROR, "message": text}}
         # The SDK would need about a second to copy and validate a page that we are going to refuse.
         case {"result": {"tools": list(tools)}} if len(tools) > max_tools:
-            return build_refusal(describe_count(max_tools), message.get("id"))
+            return build_refusal(TOO_MANY_TOOLS, "the page has too many tools", message.get("id"))
         case {"result": dict(result)}:
             return response | {"result": result}
     return response | {"result": {"result": message["result"]}}

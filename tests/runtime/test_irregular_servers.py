@@ -273,6 +273,34 @@ def test_too_many_tools_are_refused_however_they_arrive(transport: str, page_siz
     assert "more than 6 tools" in find_excess(list_in_pages(7, page_size), transport, ListLimits(tools=6))
 
 
+def test_size_of_all_pages_is_limited_even_if_they_repeat_one_tool() -> None:
+    def list_page(params: Json) -> Json:
+        return page("same", nextCursor=params.get("cursor", "") + "x", padding="x" * 400_000)
+
+    assert "larger than 1 MiB" in find_excess(list_page, "json", ListLimits(pages=3, mebibytes=1))
+
+
+def test_last_valid_tool_of_a_name_counts() -> None:
+    tools: list[Json] = [
+        {"name": "save", "description": text, "inputSchema": {}} for text in (0, "old", "new", 1)
+    ]
+    with scripted({"tools/list": {"result": {"tools": tools}}}) as params:
+        [tool], invalid = asyncio.run(list_definitions("desk", params, sse=False))
+    assert (tool["description"], invalid) == ("new", [])
+
+
+def test_oversized_event_fails_the_stream_of_a_session() -> None:
+    """The SDK resumes a stream that ends normally without counting the attempt, so it would never give up."""
+    request, headers = httpx2.Request("GET", "http://desk"), {"content-type": "text/event-stream"}
+    response = httpx2.Response(200, headers=headers, content=b"data: " + b"x" * 50, request=request)
+
+    async def read() -> list[bytes]:
+        return [chunk async for chunk in read_body(response, 50)]
+
+    with pytest.raises(httpx2.StreamError):
+        asyncio.run(read())
+
+
 def test_listing_ends_even_if_the_pages_never_do_and_bring_no_new_tool() -> None:
     cursors = []
 
