@@ -112,6 +112,7 @@ def _load_project(
             # In a hook, the user may not have rendered yet. The render and check hooks report that.
             skips_output = sources_only or side.options.staged
             side.projects[path] = load_snapshot(project, side.options, progress, sources_only=skips_output)
+            side.files.checkout.parsed.include(project.checkout.parsed)
 
 
 def _refuse_newer_head(projects: dict[Side, OpenedProject], base: Side, head: Side) -> None:

@@ -20,6 +20,7 @@ from kagent_render.common.formats.document import Document
 from kagent_render.common.formats.yaml_reader import read_valid_yaml
 from kagent_render.common.formats.yaml_scalars import KEYWORDS, is_timestamp
 from kagent_render.manifests.objects import extract_objects
+from kagent_render.sources.files.parsed import ParsedTexts
 
 _BOOLEAN_WORDS: Final = {
     word: str(value).lower()
@@ -44,9 +45,11 @@ def may_be_ambiguous(data: bytes) -> bool:
     return _CANDIDATE.search(data) is not None
 
 
-def check_unquoted(path: str, data: bytes, is_used: Callable[[Document], bool]) -> Iterator[Diagnostic]:
+def check_unquoted(
+    path: str, data: bytes, is_used: Callable[[Document], bool], known: ParsedTexts
+) -> Iterator[Diagnostic]:
     """Warn about each ambiguous key and value, in those objects of a file for which `is_used` is true."""
-    if not may_be_ambiguous(data) or not (documents := read_valid_yaml(data)):
+    if not may_be_ambiguous(data) or not (documents := known.find(data) or read_valid_yaml(data)):
         return
     # A parsed value does not say whether it had quotes, but the parser's events do.
     events = yaml.parse(data, yaml.CBaseLoader)

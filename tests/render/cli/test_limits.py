@@ -56,6 +56,7 @@ def test_prompt_that_agents_share_is_refused_once(repository: Repository) -> Non
 
 _OLD_PROMPT = "systemMessageFrom: {type: ConfigMap, name: prompts, key: prompt.md}"
 _OLD_WITH_CONFIG_MAP = OLD_AGENTS.replace("systemMessage: Help.", _OLD_PROMPT) + "---\n" + PROMPTS
+_NAMESAKE = PROMPTS.replace("name: prompts", "name: prompts, namespace: other").replace("Help.", _OVERSIZED)
 _MANY = "[" + "a, " * MAX_MANIFEST_STRINGS + "]"
 _OVERSIZED_MANIFESTS = {
     "spec.template.inline.description": (AGENTS, _PROMPT, f"{_PROMPT}      description: {_OVERSIZED}\n"),
@@ -91,16 +92,20 @@ def test_oversized_manifest_is_refused_once_at_its_bulk(
 
 
 @pytest.mark.parametrize(
-    ("addition", "reason"),
-    [(f"# {_OVERSIZED}", "ValueAmbiguous"), (f"      description: {_OVERSIZED}", "RevisionTooLarge")],
-    ids=["huge comment", "oversized agent"],
+    ("addition", "errors"),
+    [
+        (f"# {_OVERSIZED}", []),
+        (f"---\n{_NAMESAKE}", []),
+        (f"      description: {_OVERSIZED}", ["RevisionTooLarge"]),
+    ],
+    ids=["huge comment", "oversized namesake of a used ConfigMap", "oversized agent"],
 )
-def test_huge_file_is_searched_for_ambiguous_values_unless_it_is_refused(
-    repository: Repository, addition: str, reason: str
+def test_huge_file_is_searched_for_ambiguous_values(
+    repository: Repository, addition: str, errors: list[str]
 ) -> None:
     manifests = AGENTS.replace("Help.}", "Help., day: 2024-10-21}")
     repository.write({"agents.yaml": manifests.replace(_PROMPT, f"{_PROMPT}{addition}\n")})
-    assert list_reasons(repository) == [reason]
+    assert sorted(list_reasons(repository)) == [*errors, "ValueAmbiguous"]
 
 
 def test_status_of_an_exported_object_does_not_count(repository: Repository) -> None:

@@ -12,6 +12,7 @@ import yaml
 from kagent_render.common.formats.yaml_reader import read_yaml
 from kagent_render.compiler.controller.v0.agents import compile_v0_agents
 from kagent_render.sources.files.ambiguous import check_unquoted
+from kagent_render.sources.files.parsed import ParsedTexts
 from tests.render.shop import SERVER, Shop
 from tests.running import EXAMPLE
 from tests.sample_manifests import documents, format_manifest, model, reasons_and_fields, server
@@ -73,7 +74,7 @@ def test_warning_is_given_exactly_if_kustomize_disagrees(tmp_path: Path) -> None
     built = {document.value["metadata"]["name"]: document.value for document in read_yaml(output)}
     for name, text in texts.items():
         disagrees = read_yaml(text.encode())[0].value != built[name]
-        assert any(check_unquoted("a.yaml", text.encode(), lambda _: True)) == disagrees, text
+        assert any(check_unquoted("a.yaml", text.encode(), lambda _: True, ParsedTexts())) == disagrees, text
 
 
 def test_ambiguous_value_counts_only_in_what_agents_use(shop: Shop) -> None:

@@ -1,0 +1,46 @@
+"""A review reuses the documents that the compiler has parsed, so they must still say what the file says."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from kagent_render.common.formats.yaml_reader import YAMLDocument, read_yaml
+from kagent_render.sources.files.parsed import ParsedTexts
+from kagent_render.sources.files.parsing import read_objects
+from tests.git_repositories import git
+from tests.render.repository import AGENTS, OLD_AGENTS, Repository, config
+
+
+@pytest.mark.parametrize("target", ["ateapi/v1", "kagent/v1", "kagent/v0"])
+def test_review_gets_the_documents_as_they_are_in_the_file(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, target: str
+) -> None:
+    manifests = OLD_AGENTS if target == "kagent/v0" else AGENTS
+    git(tmp_path, "init", "--quiet")
+    repository = Repository(tmp_path)
+    repository.write({"kagent-render.yaml": config(target=target), "agents.yaml": manifests})
+    repository.render()
+    repository.commit()
+    edited = manifests.replace("Help.", "Hilf gründlich.")
+    repository.write({"agents.yaml": edited})
+    repository.render()
+
+    reused: dict[bytes, list[YAMLDocument] | None] = {}
+    find = ParsedTexts.find
+
+    def record(parsed: ParsedTexts, text: bytes) -> list[YAMLDocument] | None:
+        return reused.setdefault(text, find(parsed, text))
+
+    monkeypatch.setattr(ParsedTexts, "find", record)
+    assert repository.run("diff").json["uncovered"] == []
+    fresh = read_yaml(edited.encode(), strict=False)
+    assert [kept.value for kept in reused[edited.encode()] or []] == [document.value for document in fresh]
+
+
+def test_file_with_another_applications_object_is_not_kept() -> None:
+    text = f"{AGENTS}---\napiVersion: apps/v1\nkind: Deployment\nmetadata: {{name: shop}}\n".encode()
+    parsed = ParsedTexts()
+    assert read_objects("agents.yaml", text, parsed)
+    assert parsed.find(text) is None
