@@ -23,6 +23,7 @@ from kagent_runtime.tools.limits import (
 from kagent_runtime.tools.pins import Definition
 from kagent_runtime.tools.responses import list_raw_tools, read_original
 
+_PINNED_FIELDS: Final = ("name", "description", "annotations", "inputSchema")
 _LARGER_PAGES: Final = (
     "configure the server to put more tools on each page, and check that its last page has no `nextCursor`"
 )
@@ -37,11 +38,9 @@ async def read_definitions(client: Client, limits: ListLimits) -> tuple[dict[str
     """
     callable_tools: dict[str, Definition] = {}
     listed, cursors = set[str](), set[str | None]()
-    cursor, size = None, 0
+    cursor, pages, size = None, 0, 0
     # Some servers repeat the cursor of their last page.
     while cursor not in cursors:
-        if len(cursors) >= limits.pages:
-            raise ListTooLongError(f"its list of tools has more than {limits.pages} pages", _LARGER_PAGES)
         cursors.add(cursor)
         page = await _request_page(client, cursor, limits)
         if page is None:
@@ -50,14 +49,15 @@ async def read_definitions(client: Client, limits: ListLimits) -> tuple[dict[str
         for tool in list_raw_tools(original):
             name = str(tool.get("name"))
             listed.add(name)
+            fields = {key: tool.get(key) for key in _PINNED_FIELDS}
             # Of several tools with one name, the last valid one counts.
-            if name in callable_names and (name not in callable_tools or _parse_definition(tool)):
-                callable_tools[name] = tool
-        if len(listed) > limits.tools:
-            raise _describe_too_many_tools(limits)
-        size += len(json.dumps(original, ensure_ascii=False, separators=(",", ":")))
-        if size > limits.mebibytes * 2**20:
-            raise ListTooLongError(f"its list of tools is larger than {limits.mebibytes} MiB")
+            if name in callable_names and (name not in callable_tools or _parse_definition(fields)):
+                callable_tools[name] = fields
+        # A server that meant "" as the end of its list answers it with its first page again.
+        if cursor != "":
+            pages += 1
+            size += len(json.dumps(original, ensure_ascii=False, separators=(",", ":")).encode())
+        _check_limits(limits, len(listed), pages, size)
         cursor = None if original.get("nextCursor") is None else str(original["nextCursor"])
 
     # Validation comes last, so that a list which exceeds a limit is refused without it.
@@ -86,15 +86,23 @@ async def _request_page(
         raise
 
 
+def _check_limits(limits: ListLimits, tools: int, pages: int, size: int) -> None:
+    if tools > limits.tools:
+        raise _describe_too_many_tools(limits)
+    if pages > limits.pages:
+        raise ListTooLongError(f"its list of tools has more than {limits.pages} pages", _LARGER_PAGES)
+    if size > limits.mebibytes * 2**20:
+        raise ListTooLongError(f"its list of tools is larger than {limits.mebibytes} MiB")
+
+
 def _describe_too_many_tools(limits: ListLimits) -> ListTooLongError:
     return ListTooLongError(f"it offers more than {limits.tools:,} tools")
 
 
-def _parse_definition(listed: Definition) -> Definition | None:
-    """Return the parts of a tool's definition that are pinned in Git, or None if one of them is invalid."""
-    fields = {key: listed.get(key) for key in ("name", "description", "annotations")}
+def _parse_definition(fields: Definition) -> Definition | None:
+    """Return a tool's definition as it is pinned in Git, or None if one of its pinned fields is invalid."""
     try:
-        tool = types.Tool.model_validate({**fields, "inputSchema": listed.get("inputSchema") or {}})
+        tool = types.Tool.model_validate({**fields, "inputSchema": fields["inputSchema"] or {}})
         hints = tool.annotations and tool.annotations.model_dump(
             by_alias=True, exclude_none=True, mode="json"
         )

@@ -275,9 +275,16 @@ def test_too_many_tools_are_refused_however_they_arrive(transport: str, page_siz
 
 def test_size_of_all_pages_is_limited_even_if_they_repeat_one_tool() -> None:
     def list_page(params: Json) -> Json:
-        return page("same", nextCursor=params.get("cursor", "") + "x", padding="x" * 400_000)
+        return page("same", nextCursor=params.get("cursor", "") + "x", padding="ü" * 200_000)
 
     assert "larger than 1 MiB" in find_excess(list_page, "json", ListLimits(pages=3, mebibytes=1))
+
+
+def test_request_that_only_confirms_the_end_does_not_count() -> None:
+    with scripted({"tools/list": page("save", nextCursor="", padding="x" * 600_000)}) as params:
+        limits = ListLimits(pages=1, mebibytes=1)
+        found, _ = asyncio.run(list_definitions("desk", params, sse=False, limits=limits))
+    assert len(found) == 1
 
 
 def test_last_valid_tool_of_a_name_counts() -> None:
@@ -309,7 +316,7 @@ def test_listing_ends_even_if_the_pages_never_do_and_bring_no_new_tool() -> None
         return page("same", nextCursor=f"{cursors[-1]}x")
 
     assert "more than 3 pages" in find_excess(list_page, "json", ListLimits(tools=6, pages=3))
-    assert cursors == ["", "x", "xx"]
+    assert cursors == ["", "x", "xx", "xxx"]
 
 
 @pytest.mark.parametrize("transport", ["json", "stream", "sse"])
