@@ -10,7 +10,9 @@ from kagent_render.common.formats.yaml_reader import YAMLDocument, read_yaml
 from kagent_render.sources.files.parsed import ParsedTexts
 from kagent_render.sources.files.parsing import read_objects
 from tests.git_repositories import git
-from tests.render.repository import AGENTS, OLD_AGENTS, Repository, config
+from tests.render.repository import AGENTS, OLD_AGENTS, PROMPTS, Repository, config
+
+_DEPLOYMENT = "---\napiVersion: apps/v1\nkind: Deployment\nmetadata: {name: shop}\n"
 
 
 @pytest.mark.parametrize("target", ["ateapi/v1", "kagent/v1", "kagent/v0"])
@@ -39,8 +41,13 @@ def test_review_gets_the_documents_as_they_are_in_the_file(
     assert [kept.value for kept in reused[edited.encode()] or []] == [document.value for document in fresh]
 
 
-def test_file_with_another_applications_object_is_not_kept() -> None:
-    text = f"{AGENTS}---\napiVersion: apps/v1\nkind: Deployment\nmetadata: {{name: shop}}\n".encode()
+@pytest.mark.parametrize(
+    ("manifests", "is_kept"),
+    [(AGENTS + _DEPLOYMENT, True), (PROMPTS, True), (PROMPTS + _DEPLOYMENT, False)],
+    ids=["agent and Deployment", "ConfigMap", "ConfigMap and Deployment"],
+)
+def test_files_of_other_applications_are_not_kept(manifests: str, *, is_kept: bool) -> None:
+    text = manifests.encode()
     parsed = ParsedTexts()
     assert read_objects("agents.yaml", text, parsed)
-    assert parsed.find(text) is None
+    assert (parsed.find(text) is not None) is is_kept
