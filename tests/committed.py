@@ -9,8 +9,8 @@ from typing import TYPE_CHECKING
 from kagent_render.agentplugin.status import is_valid_name
 from kagent_render.common.formats.yaml_reader import YAMLInvalidError
 from kagent_render.manifests.decoding import decode_documents
-from kagent_render.sources.files.parsing import read_objects
 from tests.docs.markdown import code_blocks, read_page
+from tests.sample_manifests import read_objects
 from tests.support import REPOSITORY
 
 if TYPE_CHECKING:

@@ -9,6 +9,7 @@ from kagent_render.common.formats.document import Document
 from kagent_render.common.formats.yaml_reader import read_yaml
 from kagent_render.manifests.decoding import decode_documents
 from kagent_render.manifests.index import ObjectIndex
+from kagent_render.manifests.objects import as_yaml, extract_objects
 
 ZEROS = "0" * 64
 IMAGE = f"registry.example.com/agent-runtime@sha256:{ZEROS}"
@@ -33,6 +34,12 @@ def documents(*texts: str) -> list[Document]:
         for number, text in enumerate(texts)
         for document in read_yaml(text.encode())
     ]
+
+
+def read_objects(path: str, data: bytes) -> list[Document]:
+    """Return the objects in a file that the renderer uses, or raise `YAMLInvalidError`."""
+    contents = read_yaml(as_yaml(path, data))
+    return [document for content in contents for document in extract_objects(path, content)]
 
 
 def object_index(*texts: str) -> ObjectIndex:

@@ -39,6 +39,13 @@ KEYWORDS: Final[dict[str, Scalar]] = {
 }
 """Unquoted scalars that denote booleans, null, infinity or NaN."""
 
+BOOLEAN_WORDS: Final = frozenset(
+    word
+    for word, value in KEYWORDS.items()
+    if isinstance(value, bool) and word.lower() not in ("true", "false")
+)
+"""The words that only YAML 1.1 takes for booleans, such as `yes` and `off`."""
+
 _INTEGER: Final = re.compile(
     r"(?P<sign>[-+]?)(?:0[xX](?P<hex>[0-9a-fA-F]+)|0[bB](?P<binary>[01]+)|0[oO]?(?P<octal>[0-7]+)"
     r"|(?P<decimal>0|[1-9][0-9]*))"
@@ -57,6 +64,10 @@ _TIMESTAMP: Final = re.compile(
     r"(?:[.,][0-9]+)?(?(zoned)(?:Z|[-+](?P<zone_hour>[0-9]{2}):(?P<zone_minute>[0-9]{2}))))?"
 )
 """Matches `2024-1-2`, `2024-01-02 10:00:00` and `2024-01-02T10:00:00+01:00`. A `T` requires a zone."""
+_CANONICAL_TIME: Final = re.compile(
+    r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d{0,8}[1-9])?(Z|[-+](?!00:00)\d\d:\d\d)"
+)
+"""Matches a time such as `2024-10-21T10:00:00Z`, which kustomize writes back unchanged."""
 
 
 class ScalarError(RenderError, ValueError):
@@ -123,6 +134,11 @@ def to_json_key(value: Scalar) -> str:
             "a mapping key must not be null" if value is None else "an integer key is too large"
         )
     return str(value)
+
+
+def is_ambiguous(text: str) -> bool:
+    """Return whether kustomize reads an unquoted, untagged scalar differently than Kubernetes does."""
+    return text in BOOLEAN_WORDS or (is_timestamp(text) and not _CANONICAL_TIME.fullmatch(text))
 
 
 def is_timestamp(text: str) -> bool:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import textwrap
 
 from kagent_render.manifests.hub import AgentPlugin
-from kagent_render.sources.files.parsing import read_objects
+from tests.sample_manifests import read_objects
 
 HEAD = """\
 apiVersion: kubeagents.x-k8s.io/v1alpha1

@@ -11,8 +11,7 @@ import yaml
 
 from kagent_render.common.formats.yaml_reader import read_yaml
 from kagent_render.compiler.controller.v0.agents import compile_v0_agents
-from kagent_render.sources.files.ambiguous import check_unquoted
-from kagent_render.sources.files.parsed import ParsedTexts
+from kagent_render.sources.files.ambiguous import search_ambiguous
 from tests.render.shop import SERVER, Shop
 from tests.running import EXAMPLE
 from tests.sample_manifests import documents, format_manifest, model, reasons_and_fields, server
@@ -74,7 +73,7 @@ def test_warning_is_given_exactly_if_kustomize_disagrees(tmp_path: Path) -> None
     built = {document.value["metadata"]["name"]: document.value for document in read_yaml(output)}
     for name, text in texts.items():
         disagrees = read_yaml(text.encode())[0].value != built[name]
-        assert any(check_unquoted("a.yaml", text.encode(), lambda _: True, ParsedTexts())) == disagrees, text
+        assert bool(search_ambiguous("a.yaml", text.encode())) == disagrees, text
 
 
 def test_ambiguous_value_counts_only_in_what_agents_use(shop: Shop) -> None:
@@ -87,6 +86,26 @@ def test_ambiguous_value_counts_only_in_what_agents_use(shop: Shop) -> None:
     assert list_problems(shop) == [("ValueAmbiguous", "spec.defaultHeaders.Version")]
     shop.server["headersFrom"] = [{"name": "V", "valueFrom": {"type": "ConfigMap", "name": "a", "key": "v"}}]
     assert ("ValueAmbiguous", "data.v") in list_problems(shop)
+
+
+@pytest.mark.parametrize(
+    ("spec", "field"),
+    [
+        ("{a: [b, {c: d}, [e, no]]}", ("a", 2, 1)),
+        ("{a: {b: c}, y: d}", ("true",)),
+        ("{on: {2024-10-21: a}}", ("true", "2024-10-21")),
+        ("{<<: {a: off}}", ("<<", "a")),
+    ],
+)
+def test_ambiguous_value_is_found_at_its_field(spec: str, field: tuple[str | int, ...]) -> None:
+    text = f"{model('{a: yes}', 'first')}---\n{model(spec)}"
+    assert search_ambiguous("a.yaml", text.encode())[-1].field == ("spec", *field)
+
+
+def test_value_of_a_secret_is_not_kept_for_looking_like_a_date() -> None:
+    secret = "{apiVersion: v1, kind: Secret, metadata: {name: a}, stringData: {password: 1984-10-21}}"
+    (document,) = read_yaml(f"{{kind: List, items: [{secret}, {{data: {{a: no}}}}]}}".encode())
+    assert [scalar.text for scalar in document.ambiguous] == ["no"]
 
 
 @pytest.mark.server

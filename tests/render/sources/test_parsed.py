@@ -8,7 +8,7 @@ import pytest
 
 from kagent_render.common.formats.yaml_reader import YAMLDocument, read_yaml
 from kagent_render.sources.files.parsed import ParsedTexts
-from kagent_render.sources.files.parsing import read_objects
+from kagent_render.sources.files.parsing import parse_file
 from tests.git_repositories import git
 from tests.render.repository import AGENTS, OLD_AGENTS, PROMPTS, Repository, config
 
@@ -43,11 +43,16 @@ def test_review_gets_the_documents_as_they_are_in_the_file(
 
 @pytest.mark.parametrize(
     ("manifests", "is_kept"),
-    [(AGENTS + _DEPLOYMENT, True), (PROMPTS, True), (PROMPTS + _DEPLOYMENT, False)],
-    ids=["agent and Deployment", "ConfigMap", "ConfigMap and Deployment"],
+    [
+        (AGENTS + _DEPLOYMENT * 100, True),
+        (PROMPTS, True),
+        (PROMPTS.replace("Help.", "Help. " * 100) + _DEPLOYMENT * 2, True),
+        (PROMPTS + _DEPLOYMENT * 2, False),
+    ],
+    ids=["agent and Deployments", "ConfigMap", "mostly a ConfigMap", "mostly Deployments"],
 )
 def test_files_of_other_applications_are_not_kept(manifests: str, *, is_kept: bool) -> None:
     text = manifests.encode()
     parsed = ParsedTexts()
-    assert read_objects("agents.yaml", text, parsed)
+    assert parse_file("agents.yaml", text, parsed).documents
     assert (parsed.find(text) is not None) is is_kept
