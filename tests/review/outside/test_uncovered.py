@@ -31,7 +31,7 @@ def test_files_that_mention_kagent_or_a_secret_are_listed(tmp_path: Path, target
         "apps/kagent/values.yaml": "rbac: true",
         "gone.tf": None,
     }
-    project.write(listed | {"README.md": "kagent", "blog.yaml": "slackagent: token"})
+    project.write(listed | {"README.md": "kagent", "blog.yaml": "slackagent: kagents"})
     project.replace(MANIFESTS, "Help.", "Assist.")
     project.render()
     assert list_uncovered(project) == list(listed)

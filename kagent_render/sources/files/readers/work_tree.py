@@ -148,7 +148,7 @@ class GitWorkTree(WorkTree):
             except ReadError:
                 return UNKNOWN_CONTENT
         data = super().read(path, limit)
-        if b"\r\n" in data and name in self._git.list_converted(repository, posixpath.dirname(name)):
+        if b"\r" in data and name in self._git.list_converted(repository, posixpath.dirname(name)):
             return data.replace(b"\r\n", b"\n")
         return data
 
