@@ -11,7 +11,7 @@ from collections.abc import Callable
 from typing import Any, Final
 from weakref import WeakKeyDictionary
 
-from kagent_render.common.diagnostics.model import Diagnostic, FieldPath
+from kagent_render.common.diagnostics.model import Diagnostic, FieldPath, SourcePosition
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.formats.document import Document, as_mapping
 from kagent_render.common.formats.fields import get_field, walk_strings
@@ -23,6 +23,7 @@ MAX_MANIFEST_STRINGS: Final = 20_000
 """Keys count too. An agent with 50 servers, and with 50 tools from each, has about 3,000."""
 
 _LOWER_LIMITS: Final = "most fields have far lower limits (see docs/reference/manifests.md#limits)"
+_SHORTEN: Final = f"shorten the text here; {_LOWER_LIMITS}"
 
 _ERRORS: Final = WeakKeyDictionary[Document, tuple[Diagnostic, ...]]()
 """The result for each manifest. Several steps ask for it, and measuring a huge manifest takes a while."""
@@ -42,13 +43,13 @@ def _measure(document: Document) -> list[Diagnostic]:
         errors = []
         for key, value in as_mapping(document.value.get("data")).items():
             if (length := _count_characters(value)) > MAX_MANIFEST_LENGTH:
-                errors.append(_report_length(document, ("data", key), "this value", length))
+                errors.append(_report_field(document, ("data", key), "this value", length))
         return errors
 
     subject, copied = f"this {document.ref.kind}", select_copied(document)
     strings = list(walk_strings(copied, with_keys=True))
     if (length := sum(map(len, strings))) > MAX_MANIFEST_LENGTH:
-        return [_report_length(document, _find_bulk(copied, _count_characters, length), subject, length)]
+        return [_report_field(document, _find_bulk(copied, _count_characters, length), subject, length)]
     if (count := len(strings)) > MAX_MANIFEST_STRINGS:
         error = document.diagnostic(
             Reason.INVALID_SPEC,
@@ -88,11 +89,16 @@ def _find_bulk(value: Any, measure: Callable[[Any], int], total: int) -> FieldPa
     return ()
 
 
-def _report_length(document: Document, field: FieldPath, subject: str, length: int) -> Diagnostic:
-    return document.diagnostic(
-        Reason.REVISION_TOO_LARGE,
-        field,
-        f"{subject} has {length:,} characters, but none may have more than {MAX_MANIFEST_LENGTH:,}",
-        hint=f"shorten the text here; {_LOWER_LIMITS}",
-        sensitive=True,
-    )
+def report_length(position: SourcePosition, subject: str, length: int) -> Diagnostic:
+    """Report an oversized text that is not yet part of an object. `subject` is, for example, "this value"."""
+    message = _describe_length(subject, length)
+    return Diagnostic(Reason.REVISION_TOO_LARGE, message, hint=_SHORTEN, source=position, sensitive=True)
+
+
+def _report_field(document: Document, field: FieldPath, subject: str, length: int) -> Diagnostic:
+    message = _describe_length(subject, length)
+    return document.diagnostic(Reason.REVISION_TOO_LARGE, field, message, hint=_SHORTEN, sensitive=True)
+
+
+def _describe_length(subject: str, length: int) -> str:
+    return f"{subject} has {length:,} characters, but none may have more than {MAX_MANIFEST_LENGTH:,}"

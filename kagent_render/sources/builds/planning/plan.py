@@ -12,7 +12,9 @@ from dataclasses import dataclass, field, replace
 from typing import Any
 
 from kagent_render.common.diagnostics.model import Diagnostic, FieldPath
-from kagent_render.common.formats.fields import get_list
+from kagent_render.common.formats.fields import get_list, walk_strings
+from kagent_render.sources.builds.planning.includes import fold_fields
+from kagent_render.sources.files.checkout import resolve_path
 
 
 @dataclass(frozen=True, slots=True)
@@ -133,3 +135,11 @@ class BuildPlan:
         self.patches = list(dict.fromkeys(other.patches + self.patches))
         self.renamings = list(dict.fromkeys(self.renamings + other.renamings))
         self.problems = list(dict.fromkeys(self.problems + other.problems))
+
+
+def list_generator_files(kustomization: str, generator: object, option: str) -> Iterator[tuple[str, str]]:
+    """Yield the key and the path of each entry in a generator's `files` or `envs`, as `option` selects."""
+    for entry in walk_strings(fold_fields(generator).get(option)):
+        key, _, name = entry.rpartition("=")  # A file may be given as `KEY=PATH`.
+        if path := resolve_path(posixpath.dirname(kustomization), name):
+            yield key or posixpath.basename(name), path

@@ -19,6 +19,7 @@ from kagent_render.common.formats.document import BuildLocator, Document
 from kagent_render.common.formats.fields import get_field, walk_fields
 from kagent_render.common.formats.yaml_reader import YAMLInvalidError
 from kagent_render.sources.builds.planning.includes import fold_fields
+from kagent_render.sources.builds.planning.plan import list_generator_files
 from kagent_render.sources.builds.planning.selectors import may_patch
 from kagent_render.sources.files.checkout import Checkout, read_shared, resolve_path
 
@@ -96,17 +97,15 @@ class SourceTrace(BuildLocator):
         """
         names = self._match_names([str(fold_fields(entry).get("name")) for _, entry in self.generators])
         for kustomization, generator in self.generators:
-            fields, directory = fold_fields(generator), posixpath.dirname(kustomization)
-            if str(fields.get("name")) not in names:
+            if str(fold_fields(generator).get("name")) not in names:
                 continue
-            for (option, *_), entry in walk_fields({name: fields.get(name) for name in ("files", "envs")}):
-                name, _, file = entry.rpartition("=")  # A file may be given as `KEY=PATH`.
-                path = resolve_path(directory, file) or kustomization
-                text = self.checkout.peek(path).decode(errors="replace")
-                if option == "envs" and f"{key}={value}" in text.splitlines():
-                    yield path, text.splitlines().index(f"{key}={value}") + 1
-                elif key == (name or posixpath.basename(file)) and _may_become(text, value):
+            for name, path in list_generator_files(kustomization, generator, "files"):
+                if name == key and _may_become(self.checkout.peek(path).decode(errors="replace"), value):
                     yield path, 1
+            for _, path in list_generator_files(kustomization, generator, "envs"):
+                lines = self.checkout.peek(path).decode(errors="replace").splitlines()
+                if f"{key}={value}" in lines:
+                    yield path, lines.index(f"{key}={value}") + 1
 
     def locate(self, field: FieldPath) -> tuple[int, int]:
         """Return the line and column of a field in the source file."""
