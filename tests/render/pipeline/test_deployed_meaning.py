@@ -104,8 +104,9 @@ def test_ambiguous_value_is_found_at_its_field(spec: str, field: tuple[str | int
 
 def test_value_of_a_secret_is_not_kept_for_looking_like_a_date() -> None:
     secret = "{apiVersion: v1, kind: Secret, metadata: {name: a}, stringData: {password: 1984-10-21}}"
-    (document,) = read_yaml(f"{{kind: List, items: [{secret}, {{data: {{a: no}}}}]}}".encode())
-    assert [scalar.text for scalar in document.ambiguous] == ["no"]
+    other = "{kind: ConfigMap, data: {<<: {a: off}, b: no, y: null}}"
+    (document,) = read_yaml(f"{{kind: List, items: [{secret}, {other}]}}".encode())
+    assert [scalar.text for scalar in document.ambiguous] == ["off", "no", "y"]
 
 
 @pytest.mark.server
