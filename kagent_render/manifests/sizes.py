@@ -11,7 +11,7 @@ from collections.abc import Callable
 from typing import Any, Final
 from weakref import WeakKeyDictionary
 
-from kagent_render.common.diagnostics.model import Diagnostic, FieldPath, SourcePosition
+from kagent_render.common.diagnostics.model import Diagnostic, FieldPath, SourcePosition, format_field
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.formats.document import Document, as_mapping
 from kagent_render.common.formats.fields import get_field, walk_strings
@@ -22,8 +22,11 @@ MAX_MANIFEST_LENGTH: Final = 1_600_000
 MAX_MANIFEST_STRINGS: Final = 20_000
 """Keys count too. An agent with 50 servers, and with 50 tools from each, has about 3,000."""
 
-_LOWER_LIMITS: Final = "most fields have far lower limits (see docs/reference/manifests.md#limits)"
-_SHORTEN: Final = f"shorten the text here; {_LOWER_LIMITS}"
+_SEE_LIMITS: Final = "(see docs/reference/manifests.md#limits)"
+_SHORTEN: Final = (
+    "shorten this text, or move it into a skill; lower limits may apply too,"
+    f" such as 256 KiB for an agent's prompts {_SEE_LIMITS}"
+)
 
 _ERRORS: Final = WeakKeyDictionary[Document, tuple[Diagnostic, ...]]()
 """The result for each manifest. Several steps ask for it, and measuring a huge manifest takes a while."""
@@ -55,8 +58,8 @@ def _measure(document: Document) -> list[Diagnostic]:
             Reason.INVALID_SPEC,
             _find_bulk(copied, _count_strings, count),
             f"{subject} has too many entries: {count:,} keys and strings in all,"
-            f" but no manifest may have more than {MAX_MANIFEST_STRINGS:,}",
-            hint=f"remove entries here; {_LOWER_LIMITS}",
+            f" but the limit is {MAX_MANIFEST_STRINGS:,}",
+            hint=f"remove entries here; most lists have far lower limits {_SEE_LIMITS}",
             sensitive=True,
         )
         return [error]
@@ -89,10 +92,16 @@ def _find_bulk(value: Any, measure: Callable[[Any], int], total: int) -> FieldPa
     return ()
 
 
-def report_length(position: SourcePosition, subject: str, length: int) -> Diagnostic:
+def report_length(position: SourcePosition, field: FieldPath, subject: str, length: int) -> Diagnostic:
     """Report an oversized text that is not yet part of an object. `subject` is, for example, "this value"."""
-    message = _describe_length(subject, length)
-    return Diagnostic(Reason.REVISION_TOO_LARGE, message, hint=_SHORTEN, source=position, sensitive=True)
+    return Diagnostic(
+        Reason.REVISION_TOO_LARGE,
+        _describe_length(subject, length),
+        hint=_SHORTEN,
+        field=format_field(field) or None,
+        source=position,
+        sensitive=True,
+    )
 
 
 def _report_field(document: Document, field: FieldPath, subject: str, length: int) -> Diagnostic:
@@ -101,4 +110,4 @@ def _report_field(document: Document, field: FieldPath, subject: str, length: in
 
 
 def _describe_length(subject: str, length: int) -> str:
-    return f"{subject} has {length:,} characters, but none may have more than {MAX_MANIFEST_LENGTH:,}"
+    return f"{subject} has {length:,} characters, but the limit is {MAX_MANIFEST_LENGTH:,}"

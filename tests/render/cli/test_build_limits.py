@@ -8,11 +8,12 @@ from typing import Any
 from unittest.mock import Mock
 
 import pytest
+import yaml
 
 from kagent_render.manifests.sizes import MAX_MANIFEST_LENGTH, MAX_MANIFEST_STRINGS
 from kagent_render.sources.builds.running import programs
 from tests.git_repositories import git
-from tests.render.repository import AGENTS, PROMPTS, Repository, config
+from tests.render.repository import AGENTS, PROMPTS, Repository, config, flux
 from tests.running import run
 from tests.support import find_program
 
@@ -21,6 +22,7 @@ _OVERSIZED = f"{_LONGEST}ü"
 _WITHOUT_PROMPTS = AGENTS.replace(PROMPTS, "")
 _OPERATION = f"- {{op: replace, path: /data/prompt.md, value: {_OVERSIZED}}}\n"
 _TARGET = {"kind": "ConfigMap"}
+_IN_SHOP = {"agents.yaml": None, "shop/agents.yaml": AGENTS}
 _CHART = {
     "kagent-render.yaml": config(entrypoints=[{"helm": {"chart": "chart", "values": ["prod.yaml"]}}]),
     "agents.yaml": None,
@@ -34,8 +36,8 @@ def kustomization(**fields: Any) -> dict[str, Any]:
     return {"kustomization.yaml": {"resources": ["agents.yaml"], "namespace": "shop", **fields}}
 
 
-def generated(name: str, text: str) -> dict[str, Any]:
-    generator = {"name": name, "files": ["prompt.md=texts/clerk.md"]}
+def generated(name: str, text: str, **options: str) -> dict[str, Any]:
+    generator = {"name": name, "files": ["prompt.md=texts/clerk.md"], **options}
     return {"texts/clerk.md": text, **kustomization(configMapGenerator=[generator])}
 
 
@@ -70,6 +72,14 @@ _LAYOUTS = {
         kustomization(patches=[{"patch": _OPERATION, "target": _TARGET}]),
         "kustomization.yaml:3",
     ),
+    "patch of a Flux Kustomization": (
+        {"flux.yaml": flux("./shop", patches=[{"patch": _OPERATION, "target": _TARGET}]), **_IN_SHOP},
+        "flux.yaml:8",
+    ),
+    "generator that replaces a ConfigMap": (
+        generated("prompts", _OVERSIZED, behavior="replace"),
+        "texts/clerk.md:1",
+    ),
     "values of a chart": ({**_CHART, "chart/values.yaml": f"prompt: {_OVERSIZED}"}, "chart/values.yaml:1"),
     "values of a release": ({**_CHART, "prod.yaml": f"a: b\nprompt: {_OVERSIZED}"}, "prod.yaml:2"),
 }
@@ -83,6 +93,13 @@ def test_oversized_text_is_refused_once_and_without_a_build(
     repository.write(files)
     monkeypatch.setattr(programs, "_find_command", lambda program, _: pytest.fail(f"{program} was run"))
     assert list_problems(repository) == [("RevisionTooLarge", position)]
+
+
+def test_refusal_names_the_value_and_says_that_the_build_stops(repository: Repository) -> None:
+    repository.write({**_CHART, "prod.yaml": f"clerk: {{prompt: {_OVERSIZED}}}"})
+    errors = run("render", "--no-cache", cwd=repository.path).err
+    assert "but the limit is 1,600,000, so no agent of its build is compiled\n" in errors
+    assert "prod.yaml:1:9 at clerk.prompt\n" in errors
 
 
 def test_too_many_entries_are_refused_without_a_build(
@@ -108,7 +125,38 @@ def test_text_that_a_template_reads_from_a_file_is_refused_after_one_build(
 
 
 _DASHBOARDS = PROMPTS.replace("prompts", "dashboards").replace("Help.", _OVERSIZED)
-_ACCEPTED = {
+_NAMESAKE = PROMPTS.replace("prompts", "prompts, namespace: other").replace("Help.", _OVERSIZED)
+_ACCEPTED: dict[str, dict[str, Any]] = {
+    "a ConfigMap of the same name": {
+        "other.yaml": _NAMESAKE,
+        "kustomization.yaml": {"resources": ["agents.yaml", "other.yaml"], "labels": [{"pairs": {"a": "b"}}]},
+    },
+    "a generator of the same name": {
+        "texts/clerk.md": _OVERSIZED,
+        "kustomization.yaml": {
+            "resources": ["agents.yaml"],
+            "configMapGenerator": [{"name": "prompts", "namespace": "other", "files": ["texts/clerk.md"]}],
+        },
+    },
+    "a chart's ConfigMap of the same name": {
+        **_CHART,
+        "prod.yaml": "prompt: Help.",
+        "chart/templates/other.yaml": _NAMESAKE,
+    },
+    "a ConfigMap beside a Flux Kustomization": {
+        **_IN_SHOP,
+        "flux.yaml": f"{yaml.safe_dump(flux('./shop', targetNamespace='shop'))}---\n{_DASHBOARDS}",
+    },
+    "a patch in the build that only deploys the agents' build": {
+        **_IN_SHOP,
+        "cluster/flux.yaml": flux("./shop"),
+        "cluster/dashboards.yaml": PROMPTS.replace("prompts", "dashboards"),
+        "cluster/patch.yaml": _DASHBOARDS,
+        "cluster/kustomization.yaml": {
+            "resources": ["flux.yaml", "dashboards.yaml"],
+            "patches": [{"path": "patch.yaml"}],
+        },
+    },
     "another application's ConfigMap": {"agents.yaml": f"{AGENTS}---\n{_DASHBOARDS}", **kustomization()},
     "another application's generator": generated("dashboards", _OVERSIZED),
     "the longest file": {
