@@ -33,6 +33,15 @@ class PlatformMissingError(ArtifactError):
     """An image exists, but not for the requested platform."""
 
 
+class PastLimitsError(ArtifactError):
+    """The pinned artifact is larger than we read. Another download would not change that."""
+
+
+def choose_error_type(reason: Reason) -> type[ArtifactError]:
+    """Return the class for an error about an artifact's content."""
+    return PastLimitsError if reason is _TOO_LARGE else ArtifactError
+
+
 class Violation(Enum):
     """A reason to reject an archive.
 
@@ -97,7 +106,9 @@ class ArchiveError(ArtifactError):
 
     def with_source(self, source: str) -> ArtifactError:
         """Return an equivalent error whose message starts with `source`."""
-        return ArtifactError(self.reason, f"{source}: {self.message}", self.hint, self.message)
+        return choose_error_type(self.reason)(
+            self.reason, f"{source}: {self.message}", self.hint, self.message
+        )
 
 
 def _hint_for(violation: Violation) -> str:

@@ -10,11 +10,9 @@ import gzip
 import io
 import sys
 from enum import Enum, auto
-from typing import Final
 
 from kagent_render.artifacts.archive.tree import SizeMeter
-
-_CHUNK_BYTES: Final = 1 << 16
+from kagent_render.common.net.limits import CHUNK_BYTES
 
 
 class Compression(Enum):
@@ -32,12 +30,34 @@ def decompress(archive: bytes, compression: Compression, meter: SizeMeter) -> by
     """
     if compression is Compression.NONE:
         return archive
-    source, result = io.BytesIO(archive), io.BytesIO()
-    with gzip.open(source) if compression is Compression.GZIP else _open_zstd(source) as stream:
-        while chunk := stream.read(_CHUNK_BYTES):
+    result = io.BytesIO()
+    with open_stream(archive, compression) as stream:
+        while chunk := stream.read(CHUNK_BYTES):
             meter.count_expanded(len(chunk))
             result.write(chunk)
     return result.getvalue()
+
+
+def open_stream(archive: bytes, compression: Compression) -> io.BufferedIOBase:
+    """Return a file that decompresses while it is read. The caller must limit how much it reads."""
+    source = io.BytesIO(archive)
+    if compression is Compression.NONE:
+        return source
+    return gzip.open(source) if compression is Compression.GZIP else _open_zstd(source)
+
+
+class StreamedArchive:
+    """The decompressed bytes of an archive, of which only the requested slices are kept in memory.
+
+    Ask for slices in ascending order, because each step back decompresses the archive from its start.
+    """
+
+    def __init__(self, archive: bytes, compression: Compression) -> None:
+        self._stream = open_stream(archive, compression)
+
+    def __getitem__(self, part: slice) -> bytes:
+        self._stream.seek(part.start)
+        return self._stream.read(part.stop - part.start)
 
 
 def _open_zstd(source: io.BytesIO) -> io.BufferedIOBase:

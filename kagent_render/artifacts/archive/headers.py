@@ -12,6 +12,8 @@ import re
 import tarfile
 from typing import Final
 
+from kagent_render.artifacts.archive.compression import StreamedArchive
+
 _BLOCK: Final = tarfile.BLOCKSIZE
 _SIZE: Final = slice(124, 136)
 _TYPE: Final = slice(156, 157)
@@ -25,13 +27,16 @@ _PAX_RECORD: Final = re.compile(rb"([1-9][0-9]{0,5}) ([^=\0]+)=")
 _GNU_FIELDS: Final = {tarfile.GNUTYPE_LONGNAME: b"path", tarfile.GNUTYPE_LONGLINK: b"linkpath"}
 
 
-def read_extended_fields(member: tarfile.TarInfo, archive: bytes) -> dict[bytes, bytes] | None:
+def read_extended_fields(
+    member: tarfile.TarInfo, archive: bytes | StreamedArchive
+) -> dict[bytes, bytes] | None:
     """Return what an entry's pax or GNU headers say, or None if its name or size depends on the reader."""
     header_start = member.offset_data - _BLOCK
+    extensions = archive[member.offset : header_start]
     header = archive[header_start : member.offset_data]
     try:
         size = _read_size(header)
-        records = _read_extensions(archive[member.offset : header_start])
+        records = _read_extensions(extensions)
     except ValueError:
         return None
     fields = dict(records)

@@ -9,6 +9,7 @@ calls it.
 from __future__ import annotations
 
 from collections.abc import Mapping
+from dataclasses import replace
 
 from kagent_render.compiler.model.bundle import AgentConfiguration, DedicatedTool, McpTool
 from kagent_render.compiler.model.env import Provenance
@@ -42,7 +43,7 @@ def _configure_agent(
         provenance = Provenance(template.document, ("spec", "tools", index, "agent"))
         child = children[index]
         if child.isolation is Isolation.SHARED:
-            shared.append(_configure_agent(child, resolved, provenance))
+            shared.append(replace(_configure_agent(child, resolved, provenance), is_tool=tool.is_tool))
         else:
             tools.append(DedicatedTool(child.path, child.name, provenance))
     return AgentConfiguration(

@@ -27,6 +27,8 @@ _Problem = tuple[FieldPath, str, str]
 _MAX_BYTES: Final = 64 * 1024
 _TYPES: Final = ("object", "array", "string", "number", "integer", "boolean", "null")
 _DEFINITIONS: Final = "#/$defs/"
+_IDENTIFIERS: Final = ("$schema", "$id")
+"""The keywords that only say which schema this is. Generators add them, but some providers refuse them."""
 
 
 def _is_string(value: object) -> bool:
@@ -69,7 +71,7 @@ _KEYWORDS: Final[Mapping[str, tuple[Callable[[object], bool], str]]] = {
     "anyOf": (_is_filled_list, "a list of at least one schema"),
     "pattern": (_is_pattern, "a regular expression in RE2 syntax"),
     "$defs": (_is_object, "an object"),
-    **dict.fromkeys(("$ref", "format", "title", "description"), (_is_string, "a string")),
+    **dict.fromkeys(("$ref", "format", "title", "description", *_IDENTIFIERS), (_is_string, "a string")),
 }
 """The allowed keywords, each with a test for its value and a description of what the test accepts."""
 
@@ -89,6 +91,9 @@ def read_output_schema(
     else:
         problem = next(_find_problems(schema, strict=strict), None)
     if problem is None:
+        for _, nested in walk_schemas(schema):
+            for keyword in _IDENTIFIERS:
+                nested.pop(keyword, None)
         return OutputSchema(schema, strict, provenance)
     path, message, hint = problem
     # A diagnostic cannot point into the JSON text of a ConfigMap, so the message names the place instead.

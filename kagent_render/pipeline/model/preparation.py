@@ -30,7 +30,7 @@ class Preparation:
     """The compiled agents and PlatformAgents of a project.
 
     Diagnostics about PlatformAgents and their plugins are in `platform_agents`. All others are in
-    `diagnostics`.
+    `diagnostics`. `controller_only` has the objects of kagent's API that we do not compile.
     """
 
     documents: tuple[Document, ...]
@@ -43,6 +43,7 @@ class Preparation:
     v0_agents: tuple[V0Agent, ...] = ()
     packages: Packages = dataclasses.field(default_factory=dict)
     requests: SkillRequests = dataclasses.field(default_factory=dict)
+    controller_only: tuple[Document, ...] = ()
 
     @property
     def outcomes(self) -> tuple[PairOutcome | V0Agent, ...]:

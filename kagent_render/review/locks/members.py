@@ -28,6 +28,7 @@ from kagent_render.review.locks.contents import (
     ObjectKey,
     Skill,
     Tool,
+    UnreadArtifact,
 )
 from kagent_render.revision.lock import (
     OWN_IMAGE_NOTE,
@@ -209,6 +210,25 @@ def _add_options(definition: LockedObject, label: str, options: Entry) -> frozen
     return frozenset(definition.add_consumed(f"tools[{label}].{name}", options[name]) for name in options)
 
 
+def _add_artifact(
+    definition: LockedObject, prefix: str, entry: Entry, skills: tuple[str, ...], consumed: tuple[str, ...]
+) -> None:
+    """Add the lines of one skill or plugin. The gate has a rule for one that is unread."""
+    source_lines = []
+    for field, value in entry.items():
+        if field == "unread":
+            continue
+        lines = definition.add_nested(f"{prefix}.{field}", value)
+        if field in consumed:
+            source_lines += lines
+    definition.consumed.update(source_lines)
+    if "unread" in entry:
+        # Unlike a skill from the same source, a plugin can bring servers and hooks. Only it has a name.
+        source = {field: entry[field] for field in (*SOURCE_KEYS, "name") if field in entry}
+        line = definition.add_consumed(f"{prefix}.unread", entry["unread"])
+        definition.unread[line] = UnreadArtifact(source, skills, tuple(source_lines))
+
+
 def _add_skills(definition: LockedObject, entry: Entry, digests: Entry) -> None:
     """Add the lines of an agent's skills and plugins.
 
@@ -216,17 +236,12 @@ def _add_skills(definition: LockedObject, entry: Entry, digests: Entry) -> None:
     """
     names = list(entry.get("skills", ()))
     for skill, source in entry.get("skills", {}).items():
-        for field, value in source.items():
-            lines = definition.add_nested(f"skills[{skill}].{field}", value)
-            if field in SOURCE_KEYS:
-                definition.consumed.update(lines)
+        _add_artifact(definition, f"skills[{skill}]", source, (skill,), SOURCE_KEYS)
     for index, plugin in enumerate(entry.get("plugins", ())):
         prefix = format_key(("plugins", plugin["name"]))
         names += plugin.get("skills", ())
-        for field, value in plugin.items():
-            lines = definition.add_nested(f"{prefix}.{field}", value)
-            if field in (*SOURCE_KEYS, "name", "version", "skills"):
-                definition.consumed.update(lines)
+        selected = tuple(plugin.get("skills", ()))
+        _add_artifact(definition, prefix, plugin, selected, (*SOURCE_KEYS, "name", "version", "skills"))
         # A server's digest covers what nobody sees: its variables, and the files that its command may run.
         for name in plugin.get("servers", ()):
             definition.add(f"{prefix}.servers.{name}.digest", digests[f"plugins[{index}].servers.{name}"])
