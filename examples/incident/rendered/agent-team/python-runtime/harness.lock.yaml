@@ -5,7 +5,7 @@ metadata:
   namespace: agent-team
   name: python-runtime
 spec:
-  format: 1
+  format: 2
   target: ateapi/v1
   harness:
     name: python-runtime

@@ -6,7 +6,7 @@ metadata:
   annotations:
     kustomize.toolkit.fluxcd.io/substitute: disabled
 spec:
-  format: 1
+  format: 2
   target: ateapi/v1
   labels:
     example.com/runtime: python
@@ -56,4 +56,4 @@ spec:
   digests:
     /:
       actorTemplate: assistant-python-runtime-e7f550a6dcd4@sha256:cdac20b942601cad5f900d53b99a879bec788bf837956efb49fcfe028572fbd5
-  revision: sha256:d355fb7ae70f7eae1b7a46c226ed8f92b95136a9b28bc5de34659cee48395d2b
+  revision: sha256:415b503803de22b965d927487d03d7d4719616e02f1475b00bbf6affa24abc05

@@ -6,7 +6,7 @@ metadata:
   annotations:
     kustomize.toolkit.fluxcd.io/substitute: disabled
 spec:
-  format: 1
+  format: 2
   target: ateapi/v1
   labels:
     example.com/context: operations
@@ -86,4 +86,4 @@ spec:
       skills.code-review: sha256:5c26c8d3cd1c87145e30c74f3159ea38cf18e051a2e31e01f6b55ac7fcd92c6c
     /reviewer:
       actorTemplate: incident-coordinator-python-runtime-reviewer-d85e9eb4103e@sha256:9d656d1758ebb98a97906557aa27a76ba530ca8c724b70c1c18e306fac9d0227
-  revision: sha256:aabb304cf4fb8baae6933a7befa541e5cd3f564d89706a85c2744d642efcd699
+  revision: sha256:af3b8549904f05cea4e213281614ae0fa67a28df21bd56afc4b953077a52a599

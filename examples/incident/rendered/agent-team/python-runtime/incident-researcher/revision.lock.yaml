@@ -6,7 +6,7 @@ metadata:
   annotations:
     kustomize.toolkit.fluxcd.io/substitute: disabled
 spec:
-  format: 1
+  format: 2
   target: ateapi/v1
   labels:
     example.com/runtime: python
@@ -44,4 +44,4 @@ spec:
   digests:
     /:
       actorTemplate: incident-researcher-python-runtime-e3769e03f4e4@sha256:da3fcad77610f511d85f9382788a8fb6001a6a44b400425f8a1d8821c64f7238
-  revision: sha256:c4ea4dcb8bfd9003c8db2c3cea007774bc1f04b94da540c7314f613a2ad3324d
+  revision: sha256:933504c6b37f1ff159df3f66390b83a565f1eb24c977849f6da4dc9e2ee10f5e

@@ -6,7 +6,7 @@ metadata:
   annotations:
     kustomize.toolkit.fluxcd.io/substitute: disabled
 spec:
-  format: 1
+  format: 2
   target: ateapi/v1
   labels:
     example.com/runtime: python
@@ -44,4 +44,4 @@ spec:
   digests:
     /:
       actorTemplate: incident-reviewer-python-runtime-7102657f8432@sha256:14eb83ab729f908afa7a70dbca424f1f69c05621d0a1eb1a75da1e995109bc06
-  revision: sha256:2842418a9201156a67cbbdef6b3f3e61aa7ed7366367b57de223d32013e104f8
+  revision: sha256:8467bd347c6bda1ca5094e7f3cf506d9932532bdb83452c9f907668c27f422a1

@@ -6,7 +6,7 @@ metadata:
   annotations:
     kustomize.toolkit.fluxcd.io/substitute: disabled
 spec:
-  format: 1
+  format: 2
   target: ateapi/v1
   harness:
     name: python-runtime
@@ -88,4 +88,4 @@ spec:
       skills.triage: sha256:b4ea64974b049b57a46e37db59af892517ce95a7ec4209dd5851185ccb668d82
     /writer:
       actorTemplate: assistant-python-runtime-writer-991f47fbdb87@sha256:db54ae525161ad2459d2a610065210a00f403693e96ffb83141dab7a00b9583e
-  revision: sha256:054959a425f47dc9dd920a8eb4efc1a963d7d2c05b2e74440326db6d76941e82
+  revision: sha256:ce95b7ae079308cc9df569c4a7d787c58539b4c2e07403def1c7644a66b21ebc

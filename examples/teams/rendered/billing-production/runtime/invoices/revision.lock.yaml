@@ -6,7 +6,7 @@ metadata:
   annotations:
     kustomize.toolkit.fluxcd.io/substitute: disabled
 spec:
-  format: 1
+  format: 2
   target: ateapi/v1
   labels:
     example.com/runtime: python
@@ -50,4 +50,4 @@ spec:
   digests:
     /:
       actorTemplate: invoices-runtime-02fca68b9669@sha256:8e1b7193a2b2ac0a7c3489a62470476cdcdfc46d9f3ea44c065d05b69743ec06
-  revision: sha256:7c7fa0c0c1e18968ed218c400ec86f7a14b97a3ceb01497863c3ebf26e32c8b0
+  revision: sha256:989ca049205229909ed515a89a1899474c0af8c42fd125b487cdb48e482f8f0c

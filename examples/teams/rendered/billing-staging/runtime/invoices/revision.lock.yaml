@@ -6,7 +6,7 @@ metadata:
   annotations:
     kustomize.toolkit.fluxcd.io/substitute: disabled
 spec:
-  format: 1
+  format: 2
   target: ateapi/v1
   labels:
     example.com/runtime: python
@@ -50,4 +50,4 @@ spec:
   digests:
     /:
       actorTemplate: invoices-runtime-be0ebe75662d@sha256:b7ca907d270929e442ca2adbe1d6424eea5c4b1b210b5c478568551bb269bd2c
-  revision: sha256:2edac6e32e3c4183f4b18c4af93171fe862ef93d3fcab5fabd0b419841b37c40
+  revision: sha256:9c63b4106cf1b6d9962088b823059ba49606e309109231cd50c1163e1398f5ca

@@ -6,7 +6,7 @@ metadata:
   annotations:
     kustomize.toolkit.fluxcd.io/substitute: disabled
 spec:
-  format: 1
+  format: 2
   target: ateapi/v1
   labels:
     example.com/runtime: python
@@ -50,4 +50,4 @@ spec:
   digests:
     /:
       actorTemplate: helpdesk-runtime-76a37b8340cb@sha256:31b92ec75a8ed9202d0263b20fd5955c93ab5567de1a467b162b902ca5302a57
-  revision: sha256:2a5be0fae32c8a2e28abbb0653bfc73eba0d96b7579c5b0cd9823fa09d2d56ec
+  revision: sha256:8b13a13a9f58ac612b2755d3e517c9293ba0004ccacaedb9b206273de11991e3

@@ -6,7 +6,7 @@ metadata:
   annotations:
     kustomize.toolkit.fluxcd.io/substitute: disabled
 spec:
-  format: 1
+  format: 2
   target: ateapi/v1
   labels:
     example.com/runtime: python
@@ -50,4 +50,4 @@ spec:
   digests:
     /:
       actorTemplate: helpdesk-runtime-b6fb90e80f2f@sha256:c8e9b2ac5a42316c61c9079e6dc64348b16fc3eae9a9683fd2243444580b1b4c
-  revision: sha256:4a767e03a16abf06bee6a4255e7e8ff83771a65503ee2c7c0d434bebfe29fd02
+  revision: sha256:87fa40d14de53b9e5b3d2f1917ae24a128a171a3e1fea611a47148c22a96731c

@@ -5,7 +5,7 @@ metadata:
   namespace: release-team
   name: runtime
 spec:
-  format: 1
+  format: 2
   target: ateapi/v1
   harness:
     name: runtime

@@ -6,7 +6,7 @@ metadata:
   annotations:
     kustomize.toolkit.fluxcd.io/substitute: disabled
 spec:
-  format: 1
+  format: 2
   target: ateapi/v1
   labels:
     example.com/runtime: python
@@ -43,4 +43,4 @@ spec:
   digests:
     /:
       actorTemplate: assistant-runtime-26ccd4e0140c@sha256:8e38c504c5a9d157509a0fe5b80f44e30c2ea8926ebcf4b79e1d6578dc937690
-  revision: sha256:4fb0372f6972cbba25d26c1de03090002764462a07168c126c37a78e2910273d
+  revision: sha256:605957d7680456b6db613d601c7889d70a6ab00633d7e9f6575d4f52966f512e

@@ -6,7 +6,7 @@ metadata:
   annotations:
     kustomize.toolkit.fluxcd.io/substitute: disabled
 spec:
-  format: 1
+  format: 2
   target: ateapi/v1
   labels:
     example.com/runtime: python
@@ -50,4 +50,4 @@ spec:
   digests:
     /:
       actorTemplate: clerk-runtime-c54d817f245a@sha256:37fef85004b5a69207f54a6e79b0558ff520d83be7ca614e34853d52761a7265
-  revision: sha256:0c679940b512b36c4b5729c0834fd9d03aa67d97e9893607d74076232a509b07
+  revision: sha256:86d6b77f088efdc5eabb2dfe939b6276302be86d31c0a13dab9691bb1579bb95

@@ -6,7 +6,7 @@ metadata:
   annotations:
     kustomize.toolkit.fluxcd.io/substitute: disabled
 spec:
-  format: 1
+  format: 2
   target: ateapi/v1
   labels:
     example.com/runtime: python
@@ -50,4 +50,4 @@ spec:
   digests:
     /:
       actorTemplate: clerk-runtime-0baa7ed43b35@sha256:0ec7d59551a0ba5d7dccbc16fec880d322a3b5140406bcacce3031f3a4a22309
-  revision: sha256:f2fb102e04ab294be702fa2ae77cd65e04cd6149986424f11c5a2aa78390d84c
+  revision: sha256:59297c15efa2ab6ea724ff8bf4af8db84e89495836e064c42e2e0d1343eb24d4

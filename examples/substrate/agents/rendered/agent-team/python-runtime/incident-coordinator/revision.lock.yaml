@@ -6,7 +6,7 @@ metadata:
   annotations:
     kustomize.toolkit.fluxcd.io/substitute: disabled
 spec:
-  format: 1
+  format: 2
   target: ateapi/v1
   labels:
     example.com/context: operations
@@ -87,4 +87,4 @@ spec:
       skills.code-review: sha256:5c26c8d3cd1c87145e30c74f3159ea38cf18e051a2e31e01f6b55ac7fcd92c6c
     /reviewer:
       actorTemplate: incident-coordinator-python-runtime-reviewer-8d237ad6d03f@sha256:d5a2233fb979ad6b25e6bc6b923939854cd716d704c0b763717ba73a494aca16
-  revision: sha256:6dbe92c360e6f3093313db6d57e453bc7fc10463b39b1184acb95a123ecd8dfa
+  revision: sha256:683d93bb8e26ae12b442729d51f2f3eb548ea8e7d59a6d29d060f3d553fd3e52

@@ -6,7 +6,7 @@ metadata:
   annotations:
     kustomize.toolkit.fluxcd.io/substitute: disabled
 spec:
-  format: 1
+  format: 2
   target: ateapi/v1
   labels:
     example.com/runtime: python
@@ -43,4 +43,4 @@ spec:
   digests:
     /:
       actorTemplate: incident-researcher-python-runtime-c651af78f42d@sha256:d9160eee93355eeb4a65dc5365b9da751e1ce13a71ccf524a8f5d48417de8f73
-  revision: sha256:870ac4e917b60619636ecea744926417c732999c4afaf8afe6ea3cfa8e72f354
+  revision: sha256:02fd0698cf33bbcfd1558a5169b2b571834267049fb704cfa31c1bf950efcbc6

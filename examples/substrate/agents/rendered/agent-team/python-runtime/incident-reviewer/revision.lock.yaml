@@ -6,7 +6,7 @@ metadata:
   annotations:
     kustomize.toolkit.fluxcd.io/substitute: disabled
 spec:
-  format: 1
+  format: 2
   target: ateapi/v1
   labels:
     example.com/runtime: python
@@ -43,4 +43,4 @@ spec:
   digests:
     /:
       actorTemplate: incident-reviewer-python-runtime-8c964e3bcf66@sha256:f1af274d82d9769d7b3df173db25b3b11801d5973d7f523e3464b26b3e4f2501
-  revision: sha256:d7d96faf95d84672ecb01fc61b6b951649242fe3a814719a2cf1d056ff6b50e6
+  revision: sha256:d31395046e2fcc0a89dc827b70334fa0a0571141c1e6ad441314d15d783e56b2

@@ -6,7 +6,7 @@ metadata:
   annotations:
     kustomize.toolkit.fluxcd.io/substitute: disabled
 spec:
-  format: 1
+  format: 2
   target: ateapi/v1
   harness:
     name: runtime
@@ -98,4 +98,4 @@ spec:
       actorTemplate: release-manager-runtime-227535d0537f@sha256:9bb0fcf68ce1b990988c9281234d962e16a11db63cd24402d70ee2287d3d7bb3
     /reviewer:
       actorTemplate: release-manager-runtime-reviewer-872e4f41dee8@sha256:848299cf22a0d1bbd947bc5f99bf3b9424f6a14b9ecc2ec5f27eabe4c0473e5f
-  revision: sha256:3f4a0beea165341819caf878a8c2bb9c33e2c7f3ea86983b5996cfadf3fd72d0
+  revision: sha256:17e063c3993f7b5fcb65d8c29b10cad3956161a051f10e376b0c4ede3e760f8c

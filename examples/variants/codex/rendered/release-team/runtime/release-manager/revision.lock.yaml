@@ -6,7 +6,7 @@ metadata:
   annotations:
     kustomize.toolkit.fluxcd.io/substitute: disabled
 spec:
-  format: 1
+  format: 2
   target: ateapi/v1
   harness:
     name: runtime
@@ -101,4 +101,4 @@ spec:
       actorTemplate: release-manager-runtime-8f138b83ff49@sha256:4649885858af6f577f9f68ddae9cd72c0f5cf6f165273dd07596e823aa20f1bc
     /reviewer:
       actorTemplate: release-manager-runtime-reviewer-52483842579b@sha256:72e791c115f97340bd0b1912ad7ceb0579c7c6bbfa4683fe263837cdd32eced8
-  revision: sha256:c641a72e83e602bbf2b64d62036a1769a79a0c9421894ed1f730538c9f02cf7b
+  revision: sha256:4825e23579e1029d08689680734fc9f7a0dc8504af0f1277a3b59dbf22d52c6f

@@ -6,7 +6,7 @@ metadata:
   annotations:
     kustomize.toolkit.fluxcd.io/substitute: disabled
 spec:
-  format: 1
+  format: 2
   target: ateapi/v1
   harness:
     name: runtime
@@ -100,4 +100,4 @@ spec:
       actorTemplate: release-manager-runtime-14d5a1c4188a@sha256:80e52f3d788abbe37fd4e1d3cde23a7c1bb6bbe025e2ae0b295109dc27cc526f
     /reviewer:
       actorTemplate: release-manager-runtime-reviewer-974a81713020@sha256:aa05ef89348465974bfb2b696a3a54f657d7ae0234b7c1cd58a8ca80bd0abddd
-  revision: sha256:fa44b28afcb87cebe0acf67699a6219f869523f99af5b8a730d5baa3fd93b09e
+  revision: sha256:9f17999ba2c293fb68c8047e01ab59058b6b000462d8ab3ed887d765cfb5e9b4
