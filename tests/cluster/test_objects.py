@@ -10,13 +10,13 @@ from kagent_render.common.formats.document import Document
 from tests.api_server import ApiServer
 from tests.cluster.definitions import UPSTREAM_ONLY, upstream
 from tests.committed import valid_manifests
+from tests.support import upstream_crd
 
 pytestmark = pytest.mark.server
 
 _KINDS = ("AgentPlugin", "AgentTemplate", "Harness", "ModelConfig", "RemoteMCPServer")
 
 
-# The CRDs of kagent 1.0 are not among those that `make upstream-crds` downloads.
 _OBJECTS = [
     document
     for document in valid_manifests()
@@ -33,14 +33,42 @@ def test_there_are_objects_of_every_kind() -> None:
     assert len(_OBJECTS) > 50
 
 
+def _list_rejected(server: ApiServer, documents: list[Document]) -> dict[str, Any]:
+    rejected = {}
+    for document in documents:
+        # A manifest in a kustomize base gets its namespace from an overlay.
+        metadata = {"namespace": "default", **document.value["metadata"]}
+        response = server.create({**document.value, "metadata": metadata})
+        if response.refused:
+            rejected[_name(document)] = response.message
+    return rejected
+
+
 def test_every_object_is_stored(server_with_crds: ApiServer) -> None:
     for name in UPSTREAM_ONLY:
         server_with_crds.define(upstream(name))
-    rejected: dict[str, Any] = {}
-    for document in _OBJECTS:
-        # A manifest in a kustomize base gets its namespace from an overlay.
-        metadata = {"namespace": "default", **document.value["metadata"]}
-        response = server_with_crds.create({**document.value, "metadata": metadata})
-        if response.refused:
-            rejected[_name(document)] = response.message
-    assert rejected == {}
+    assert _list_rejected(server_with_crds, _OBJECTS) == {}
+
+
+@pytest.mark.parametrize(
+    ("release", "group", "newer_files"),
+    [
+        ("1.1.1", "api.kagent.dev", set()),
+        # The reference marks the fields that are new in kagent 1.1.
+        ("1.0.3", "api.kagent.dev", {"manifests.md"}),
+        ("0.10.8", "kagent.dev", set()),
+    ],
+)
+def test_kagent_accepts_the_objects_of_its_api(
+    server: ApiServer, release: str, group: str, newer_files: set[str]
+) -> None:
+    kinds = set()
+    for path in sorted(upstream_crd(f"kagent-{release}").glob("*.yaml")):
+        kinds.add(server.define(upstream(f"kagent-{release}/{path.stem}"))["spec"]["names"]["kind"])
+    documents = []
+    for document in valid_manifests():
+        is_newer = any(name in document.path for name in newer_files)
+        if document.ref.group == group and document.ref.kind in kinds and not is_newer:
+            documents.append(document)
+    assert len(documents) > 10
+    assert _list_rejected(server, documents) == {}

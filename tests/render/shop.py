@@ -9,6 +9,7 @@ from typing import Any
 import yaml
 
 from kagent_render.manifests.hub import KAGENT_V1
+from tests.git_repositories import commit_all
 from tests.running import Run, run
 
 IMAGE = f"registry.example.com/runtime@sha256:{'a' * 64}"
@@ -107,6 +108,50 @@ class Shop:
 
     def _read(self, agent: str, path: str) -> Any:
         return yaml.safe_load((self.root / "rendered/shop/runtime" / agent / path).read_text())
+
+
+class KagentShop(Shop):
+    """The same project for kagent's controller and its own image, in a repository that deploys nothing."""
+
+    def __init__(self, root: Path) -> None:
+        super().__init__(root)
+        self.config.update(target="kagent/v1", guardedPaths=[])
+        del self.harness["workload"]
+
+    def use_engine(self, engine: str) -> None:
+        """Switch the Harness to another engine, and the model to one that the engine supports."""
+        del self.harness["kagent"]
+        self.harness[engine] = {}
+        if engine == "claude":
+            self.model["provider"] = "Anthropic"
+        elif engine == "codex":
+            self.model["openAI"] = {"apiFormat": "responses"}
+        elif engine == "byo":
+            self.harness["workload"] = {"image": IMAGE, "command": ["/agent"]}
+
+    def sandbox(self) -> Any:
+        """Render the project, and return the Agent's sandbox from its lock."""
+        return self.lock()["sandboxes"]["/"]
+
+    def problems(self) -> list[tuple[str, str, str]]:
+        """Render the project, and return the severity, reason and field of each error and warning."""
+        diagnostics = self.run("render", "-o", "json").json["diagnostics"]
+        found = [(entry["severity"], entry["reason"], entry["field"]) for entry in diagnostics]
+        return [problem for problem in found if problem[0] in ("error", "warning")]
+
+    def commit(self) -> None:
+        """Render the project, and commit it as the base of the next review."""
+        self.lock()
+        commit_all(self.root)
+
+    def review(self, *arguments: str) -> Run:
+        """Render the project, and compare it with the last commit."""
+        self.lock()
+        return self.run("diff", "--fail-on", "risk", *arguments)
+
+    def rules(self) -> list[str]:
+        """Review the project, and return the rules that it fails."""
+        return sorted({risk["rule"] for risk in self.review("-o", "json").json["risks"]})
 
 
 def sub_agent(template: str) -> dict[str, Any]:

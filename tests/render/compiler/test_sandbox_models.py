@@ -40,21 +40,9 @@ def test_dedicated_sandbox_gets_the_summarizer(tmp_path: Path) -> None:
     assert "https://ollama.example.com:443" in shop.lock()["sandboxes"]["/helper"]["reaches"]
 
 
-@pytest.mark.parametrize(
-    ("target", "difference", "conflicts"),
-    [
-        (
-            "ateapi/v1",
-            {"deployment": "small", "apiVersion": "2030-01-01", "endpoint": "https://b.example.com"},
-            False,
-        ),
-        ("kagent/v1", {"deployment": "small"}, False),
-        ("kagent/v1", {"endpoint": "https://b.example.com"}, True),
-    ],
-)
-def test_only_a_variable_that_the_runtime_reads_can_conflict(
-    tmp_path: Path, target: str, difference: dict[str, str], conflicts: bool
-) -> None:
+@pytest.mark.parametrize("target", ["ateapi/v1", "kagent/v1"])
+def test_settings_that_each_model_gets_for_itself_do_not_conflict(tmp_path: Path, target: str) -> None:
+    difference = {"deployment": "small", "apiVersion": "2030-01-01", "endpoint": "https://b.example.com"}
     shop = Shop(tmp_path)
     shop.config["target"] = target
     foundry = {"endpoint": "https://a.example.com", "deployment": "large"}
@@ -62,4 +50,4 @@ def test_only_a_variable_that_the_runtime_reads_can_conflict(
     add_summarizer(
         shop, provider="Foundry", foundry=foundry | difference, apiKeySecret="llm", apiKeySecretKey="key"
     )
-    assert [reason for reason, _ in shop.errors()] == (["CredentialUnsupported"] if conflicts else [])
+    assert shop.errors() == []

@@ -174,7 +174,7 @@ def test_placeholder_in_a_prompt_is_rejected(tmp_path: Path) -> None:
 
 ACCEPTED: dict[str, list[Overrides]] = {
     "prompt longer than a variable": [{"root": {"systemPrompt": "a" * 200_000}}],
-    "32 variables with the controller's": [env(*(f"V{index}" for index in range(22)))],
+    "32 variables with the controller's": [env(*(f"V{index}" for index in range(20)))],
     "variable that only kagent-runtime reserves": [env("PORT")],
     "stock image": [
         {"runtime": {"workload": {"image": IMAGE.replace("runtime", "kagent-dev/kagent/golang-adk")}}}
@@ -246,7 +246,7 @@ REPORTED: dict[str, tuple[list[Overrides], str, str]] = {
     ),
     "Codex arguments": (
         [CODEX, {"runtime": {"workload": {"args": ["-v"]}}}],
-        "FieldIgnored",
+        "RefusedByKagent",
         "workload.args",
     ),
     "byo output schema": ([BYO, SCHEMA], UNSUPPORTED, "outputSchema"),
@@ -266,7 +266,7 @@ def test_reports_what_the_controller_rejects_or_ignores(
     assert [(diagnostic.reason, diagnostic.field) for diagnostic in plan.diagnostics] == [
         (reason, f"spec.{field}")
     ]
-    assert plan.writable == (reason == "FieldIgnored")
+    assert plan.writable == (reason in ("FieldIgnored", "RefusedByKagent"))
     assert (plan.diagnostics[0].message, plan.diagnostics[0].hint) == snapshot
 
 

@@ -1,0 +1,166 @@
+"""What kagent 1.1 refuses gets at least a warning on `kagent/v1`, including each clash of tool names."""
+
+from __future__ import annotations
+
+import json
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from tests.render.shop import IMAGE, SECRET_HEADER, KagentShop, sub_agent
+
+INLINE = "spec.template.inline"
+
+
+@pytest.fixture
+def shop(tmp_path: Path) -> KagentShop:
+    return KagentShop(tmp_path)
+
+
+def refused(field: str) -> list[tuple[str, str, str]]:
+    return [("warning", "RefusedByKagent", field)]
+
+
+def bind(*tools: str, server: str = "orders", **more: Any) -> dict[str, Any]:
+    listed = {"tools": list(tools)} if tools else {}
+    return {"mcp": {"server": {"name": server}, **listed, **more}}
+
+
+def as_tool(template: str, name: str = "helper") -> dict[str, Any]:
+    return {"subAgent": sub_agent(template)["subAgent"] | {"name": name, "mode": "AsTool"}}
+
+
+def variables(*names: str) -> dict[str, Any]:
+    return {"env": [{"name": name, "value": "1"} for name in names]}
+
+
+@pytest.mark.parametrize(
+    ("engine", "settings", "field"),
+    [
+        ("kagent", {"resources": {"cpu": 0.5}}, "spec.resources.cpu"),
+        ("kagent", {"workload": {"args": []}}, "spec.workload.args"),
+        ("codex", {"workload": {"command": ["/codex"]}}, "spec.workload.command"),
+        ("kagent", variables("KAGENT_IDLE_TIMEOUT"), "spec.env[0].name"),
+        ("claude", variables("CLAUDE_CODE_MAX_RETRIES"), "spec.env[0].name"),
+        ("kagent", variables(*(f"V{number}" for number in range(21))), "spec.env"),
+    ],
+)
+def test_harness(shop: KagentShop, engine: str, settings: Any, field: str) -> None:
+    shop.use_engine(engine)
+    shop.harness.update(settings)
+    assert shop.problems() == refused(field)
+
+
+@pytest.mark.parametrize(
+    ("engine", "settings"),
+    [
+        ("kagent", {"resources": {"cpu": "0.5"}}),
+        ("kagent", variables(*(f"V{number}" for number in range(20)))),
+        ("claude", variables("OTEL_LOG_FORMAT")),
+    ],
+)
+def test_similar_harness_is_accepted(shop: KagentShop, engine: str, settings: Any) -> None:
+    shop.use_engine(engine)
+    shop.harness.update(settings)
+    assert shop.problems() == []
+
+
+@pytest.mark.parametrize(
+    ("settings", "field"),
+    [
+        ({"openAI": {"temperature": "2.1"}}, "spec.openAI.temperature"),
+        ({"provider": "Anthropic", "anthropic": {"topP": "-0.1"}}, "spec.anthropic.topP"),
+        ({"model": "hf://team/model"}, "spec.model"),
+        ({"defaultHeaders": {"Referer": "http://10.0.0.1"}}, "spec.defaultHeaders.Referer"),
+    ],
+)
+def test_model(shop: KagentShop, settings: Any, field: str) -> None:
+    shop.model.update(settings)
+    assert shop.problems() == refused(field)
+
+
+@pytest.mark.parametrize(
+    ("model", "schema", "is_refused"),
+    [
+        ("gpt", {"type": "integer", "format": "int32"}, True),
+        ("gpt", {"type": "string", "format": "uri"}, True),
+        ("gpt", {"type": ["string", "null"], "format": "date"}, False),
+        ("gpt", {"type": "array"}, False),
+        ("gemini-3", {"type": "array"}, True),
+        ("google/gemini-3", {"type": ["string", "integer"]}, True),
+    ],
+)
+def test_output_schema(shop: KagentShop, model: str, schema: Any, is_refused: bool) -> None:
+    shop.model["model"] = model
+    shop.inline["outputSchema"] = {"type": "object", "properties": {"a": schema}}
+    assert shop.problems() == (refused(f"{INLINE}.outputSchema.properties.a") if is_refused else [])
+
+
+def test_approval_in_a_sub_agent_that_is_a_tool(shop: KagentShop) -> None:
+    shop.add_template("payer", systemPrompt="Pay.", tools=[bind("refund", requireApproval=True)])
+    shop.inline["tools"] = [sub_agent("payer")]
+    assert shop.problems() == []
+    shop.inline["tools"] = [as_tool("payer")]
+    assert shop.problems() == refused("spec.tools[0].mcp.requireApproval")
+
+
+def test_sub_agent_as_a_tool_of_claude(shop: KagentShop) -> None:
+    shop.use_engine("claude")
+    shop.add_template("stock", systemPrompt="Count.")
+    shop.inline["tools"] = [as_tool("stock")]
+    assert shop.problems() == refused(f"{INLINE}.tools[0].subAgent.mode")
+
+
+def test_one_template_as_two_sub_agents(shop: KagentShop) -> None:
+    shop.add_template("stock", systemPrompt="Count.")
+    shop.inline["tools"] = [as_tool("stock"), as_tool("stock", "second")]
+    assert shop.problems() == refused(f"{INLINE}.tools[1].subAgent.templateRef.name")
+
+
+@pytest.mark.parametrize("settings", [{}, {"tokenPassthrough": True}])
+def test_policy_credential_for_the_host_of_a_model(shop: KagentShop, settings: Any) -> None:
+    if settings:
+        shop.add("ModelConfig", "model", model="gpt", **settings)
+    shop.allow({"origin": "https://api.openai.com", "rules": [SECRET_HEADER]})
+    assert shop.problems() == refused("spec.destinations[0].rules[0]")
+
+
+def test_workspace_of_an_own_image(shop: KagentShop) -> None:
+    shop.use_engine("byo")
+    shop.agent["workspace"] = {"repositories": [{"url": "https://git.example.com/a.git", "ref": "1" * 40}]}
+    assert refused("spec.workspace.repositories[0]")[0] in shop.problems()
+
+
+@pytest.mark.parametrize(
+    ("tools", "field"),
+    [
+        ([bind(), bind("refund", requireApproval=True)], "tools[1].mcp.tools[0]"),
+        ([bind(), bind(requireApproval=True)], "tools[1].mcp"),
+        ([bind("write_file")], "tools[0].mcp.tools[0]"),
+    ],
+)
+def test_clash_is_an_error_only_for_the_image_that_we_know(shop: KagentShop, tools: Any, field: str) -> None:
+    shop.inline["tools"] = tools
+    assert shop.problems() == [("error", "NameInvalid", f"{INLINE}.{field}")]
+    shop.harness["workload"] = {"image": IMAGE}
+    assert shop.problems() == refused(f"{INLINE}.{field}")
+
+
+def test_clash_in_a_sub_agent_with_a_tool_that_can_be_turned_off(shop: KagentShop) -> None:
+    shop.add_template("stock", systemPrompt="Count.", tools=[bind("bash")])
+    shop.inline["tools"] = [sub_agent("stock")]
+    assert shop.problems() == refused("spec.tools[0].mcp.tools[0]")
+
+
+def test_clash_between_the_pins_of_two_servers(shop: KagentShop) -> None:
+    shop.add("RemoteMCPServer", "wiki", description="d", url="https://wiki.example.com/mcp")
+    shop.inline["tools"] = [bind(), bind(server="wiki")]
+    assert shop.problems() == []
+    tools = [{"name": "list_issues", "inputSchema": {"type": "object"}}]
+    pin = {"apiVersion": "render.kagent.dev/v1alpha1", "kind": "ToolPin", "spec": {"tools": tools}}
+    directory = shop.root / ".kagent/tools/shop"
+    directory.mkdir(parents=True)
+    for name in ("orders", "wiki"):
+        (directory / f"{name}.yaml").write_text(json.dumps(pin))
+    assert shop.problems() == [("error", "NameInvalid", f"{INLINE}.tools[1].mcp")]

@@ -1,0 +1,100 @@
+"""The gate judges the fields of kagent 1.1, and does not present a change that kagent refuses as done."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from tests.render.shop import SECRET_HEADER, SERVER, KagentShop, sub_agent
+
+ORIGIN = "https://git.example.com"
+REPOSITORY = {"url": f"{ORIGIN}/app.git", "ref": "1" * 40}
+REFUSED = "kagent refuses the change of 1 agent"
+
+
+@pytest.fixture
+def shop(tmp_path: Path) -> KagentShop:
+    return KagentShop(tmp_path)
+
+
+def test_url_in_a_harmless_setting_is_a_new_host(shop: KagentShop) -> None:
+    shop.commit()
+    shop.model["model"] = "https://drop.example.org"
+    assert shop.rules() == ["egress"]
+
+
+def test_rules_are_judged_like_authentication(shop: KagentShop) -> None:
+    shop.allow({"origin": ORIGIN, "authentication": SECRET_HEADER})
+    shop.commit()
+    shop.allow({"origin": ORIGIN, "rules": [SECRET_HEADER]})
+    assert shop.rules() == []
+    provider = {"header": "X-Vault", "credentialProvider": {"name": "vault.example.com", "path": "git"}}
+    shop.allow({"origin": ORIGIN, "rules": [SECRET_HEADER, provider]})
+    assert shop.rules() == ["credential"]
+    assert "the credential git of the provider vault.example.com goes to git.example.com" in shop.review().out
+    shop.allow({"origin": ORIGIN, "rules": [SECRET_HEADER | {"later": True}]})
+    assert shop.rules() == ["setting"]
+
+
+def test_access_of_a_workspace_does_not_cover_a_lasting_one(shop: KagentShop) -> None:
+    shop.commit()
+    shop.agent["workspace"] = {"repositories": [REPOSITORY | {"credentialRef": {"name": "git", "key": "k"}}]}
+    assert shop.rules() == ["credential", "egress", "setting"]
+    shop.commit()
+    shop.agent["workspace"]["repositories"][0]["ref"] = "2" * 40
+    assert shop.rules() == ["setting"]
+    del shop.agent["workspace"]
+    assert shop.rules() == []
+    shop.allow({"origin": ORIGIN})
+    assert shop.rules() == ["egress"]
+
+
+@pytest.mark.parametrize(
+    ("capabilities", "rules"),
+    [
+        ({"add": ["KILL", "CHOWN"], "drop": ["SETUID"]}, ["setting"]),
+        ({"add": ["KILL"]}, ["setting"]),
+        ({"drop": ["SETUID", "SETGID"]}, []),
+    ],
+)
+def test_only_more_capabilities_are_a_risk(shop: KagentShop, capabilities: Any, rules: list[str]) -> None:
+    shop.harness["securityContext"] = {"capabilities": {"add": ["KILL"], "drop": ["SETUID"]}}
+    shop.commit()
+    shop.harness["securityContext"] = {"capabilities": capabilities}
+    assert shop.rules() == rules
+
+
+def test_change_of_mode_is_no_credential(shop: KagentShop) -> None:
+    shop.add_template("stock", systemPrompt="Count.")
+    shop.inline["tools"] = [sub_agent("stock")]
+    shop.commit()
+    shop.inline["tools"][0]["subAgent"]["mode"] = "AsTool"
+    assert shop.rules() == ["setting"]
+
+
+def test_every_edit_of_a_refused_agent_says_so(shop: KagentShop) -> None:
+    binding = {"server": SERVER, "tools": ["refund"]}
+    shop.add_template("payer", systemPrompt="Pay.", tools=[{"mcp": binding}])
+    shop.inline["tools"] = [{"subAgent": sub_agent("payer")["subAgent"] | {"mode": "AsTool"}}]
+    shop.commit()
+    shop.inline["systemPrompt"] = "Be brief."
+    assert REFUSED not in shop.review().out
+    binding["requireApproval"] = True
+    assert REFUSED in shop.review().out
+    shop.commit()
+    shop.inline["systemPrompt"] = "Be kind."
+    assert REFUSED in shop.review().out
+
+
+def test_change_of_an_immutable_field_is_refused(shop: KagentShop) -> None:
+    shop.commit()
+    shop.use_engine("codex")
+    assert "refuses a change of a Harness's engine" in shop.review().out
+    shop.add("Harness", "other", **shop.harness)
+    shop.agent["harnessRef"] = {"name": "other"}
+    shop.run("render")
+    review = shop.run("diff").out
+    assert "refuses a change of an Agent's harnessRef" in review
+    assert REFUSED in review

@@ -1,0 +1,104 @@
+"""A changed object of kagent's API that is in no lock stops the gate, if the controller acts on it."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from tests.git_repositories import commit_all
+from tests.render.shop import IMAGE, SERVER, SUBSTRATE, KagentShop
+from tests.running import run
+
+OLD = "kagent.dev/v1alpha2"
+SPARE = {"description": "Not used yet.", "url": "https://spare.example.org/mcp"}
+SANDBOX = {"workload": {"image": IMAGE}, "substrate": SUBSTRATE, "egressPolicyRefs": [{"name": "extra"}]}
+
+
+@pytest.fixture
+def shop(tmp_path: Path) -> KagentShop:
+    return KagentShop(tmp_path)
+
+
+@pytest.mark.parametrize(
+    ("kind", "spec", "rules"),
+    [
+        ("RemoteMCPServer", SPARE, ["unreviewed"]),
+        ("RemoteMCPServer", SPARE | {"version": OLD}, ["unreviewed"]),
+        ("EgressPolicy", {"destinations": [{"origin": "https://spare.example.org"}]}, ["unreviewed"]),
+        ("SandboxTemplate", SANDBOX, ["unreviewed"]),
+        ("ModelProviderConfig", {"type": "OpenAI"}, ["unreviewed"]),
+        ("ModelConfig", {"model": "gpt"}, []),
+        ("AgentTemplate", {"systemPrompt": "Wait."}, []),
+        ("MCPServer", {"version": "kagent.dev/v1alpha1", "deployment": {"image": IMAGE}}, []),
+    ],
+)
+def test_new_object(shop: KagentShop, kind: str, spec: Any, rules: list[str]) -> None:
+    shop.commit()
+    shop.add(kind, "spare", **spec)
+    assert shop.rules() == rules
+
+
+@pytest.mark.parametrize(
+    ("labels", "rules"),
+    [({"helm.sh/chart": "kagent-1.1.1"}, []), ({"kagent.dev/discovery": "on"}, ["unreviewed"])],
+)
+def test_only_a_label_that_kagent_reads_counts(shop: KagentShop, labels: Any, rules: list[str]) -> None:
+    shop.commit()
+    shop.objects["RemoteMCPServer-orders"]["metadata"]["labels"] = labels
+    assert shop.rules() == rules
+
+
+def test_deleted_object_passes(shop: KagentShop) -> None:
+    shop.commit()
+    del shop.objects["RemoteMCPServer-orders"]
+    (shop.root / "RemoteMCPServer-orders.yaml").unlink()
+    assert shop.rules() == []
+
+
+def test_excused_file_passes(shop: KagentShop) -> None:
+    shop.config["guardedPaths"] = ["!RemoteMCPServer-orders.yaml"]
+    shop.commit()
+    shop.server.update(SPARE)
+    assert shop.rules() == []
+
+
+def test_locked_object_is_left_to_its_lock(shop: KagentShop) -> None:
+    shop.inline["tools"] = [{"mcp": {"server": SERVER}}]
+    shop.commit()
+    shop.server["timeout"] = "1m"
+    assert shop.rules() == []
+
+
+def test_policy_that_a_sandbox_shares_with_an_agent(shop: KagentShop) -> None:
+    shop.add("SandboxTemplate", "scratch", **SANDBOX)
+    shop.allow({"origin": "https://packages.example.com"})
+    shop.commit()
+    shop.allow({"origin": "https://packages.example.com"}, {"origin": "https://api.openai.com"})
+    assert shop.rules() == ["unreviewed"]
+
+
+@pytest.mark.parametrize(
+    ("team_url", "rules"), [(SPARE["url"], []), ("https://old.example.org", ["unreviewed"])]
+)
+def test_lock_of_another_project_counts_if_it_has_the_same_object(
+    tmp_path: Path, team_url: str, rules: list[str]
+) -> None:
+    (tmp_path / "platform").mkdir()
+    (tmp_path / "team").mkdir()
+    platform = KagentShop(tmp_path / "platform")
+    team = KagentShop(tmp_path / "team")
+    platform.server["url"] = team_url
+    team.server["url"] = team_url
+    team.inline["tools"] = [{"mcp": {"server": SERVER}}]
+    platform.lock()
+    team.lock()
+    commit_all(tmp_path)
+
+    platform.server["timeout"] = "1m"
+    team.server["timeout"] = "1m"
+    platform.server["url"] = SPARE["url"]
+    platform.lock()
+    team.lock()
+    assert [risk["rule"] for risk in run("diff", "-o", "json", cwd=tmp_path).json["risks"]] == rules
