@@ -51,24 +51,24 @@ def test_every_object_is_stored(server_with_crds: ApiServer) -> None:
 
 
 @pytest.mark.parametrize(
-    ("release", "group", "newer_files"),
+    ("release", "group", "too_new"),
     [
         ("1.1.1", "api.kagent.dev", set()),
-        # The reference marks the fields that are new in kagent 1.1.
-        ("1.0.3", "api.kagent.dev", {"manifests.md"}),
+        # The reference of manifests shows `mode` and `rules`, which are new in kagent 1.1.
+        ("1.0.3", "api.kagent.dev", {"AgentTemplate/clerk", "EgressPolicy/parcels"}),
         ("0.10.8", "kagent.dev", set()),
     ],
 )
 def test_kagent_accepts_the_objects_of_its_api(
-    server: ApiServer, release: str, group: str, newer_files: set[str]
+    server: ApiServer, release: str, group: str, too_new: set[str]
 ) -> None:
     kinds = set()
     for path in sorted(upstream_crd(f"kagent-{release}").glob("*.yaml")):
         kinds.add(server.define(upstream(f"kagent-{release}/{path.stem}"))["spec"]["names"]["kind"])
     documents = []
     for document in valid_manifests():
-        is_newer = any(name in document.path for name in newer_files)
-        if document.ref.group == group and document.ref.kind in kinds and not is_newer:
+        if document.ref.group == group and document.ref.kind in kinds:
             documents.append(document)
     assert len(documents) > 10
-    assert _list_rejected(server, documents) == {}
+    rejected = _list_rejected(server, documents)
+    assert {name.split()[-1] for name in rejected} == too_new, rejected
