@@ -78,7 +78,7 @@ def compare_table(schema: Any, table: Any, path: str) -> Iterator[tuple[str, str
 
 
 def list_differences(release: str, wanted: str) -> set[str]:
-    differences = []
+    differences: list[tuple[str, str]] = []
     for kind, schema in load_specs(release).items():
         key = RELEASES[release], kind
         if key in KIND_VERSIONS:

@@ -75,7 +75,7 @@ def test_change_of_mode_is_no_credential(shop: KagentShop) -> None:
 
 
 def test_every_edit_of_a_refused_agent_says_so(shop: KagentShop) -> None:
-    binding = {"server": SERVER, "tools": ["refund"]}
+    binding: dict[str, Any] = {"server": SERVER, "tools": ["refund"]}
     shop.add_template("payer", systemPrompt="Pay.", tools=[{"mcp": binding}])
     shop.inline["tools"] = [{"subAgent": sub_agent("payer")["subAgent"] | {"mode": "AsTool"}}]
     shop.commit()

@@ -13,7 +13,11 @@ from tests.running import run
 
 OLD = "kagent.dev/v1alpha2"
 SPARE = {"description": "Not used yet.", "url": "https://spare.example.org/mcp"}
-SANDBOX = {"workload": {"image": IMAGE}, "substrate": SUBSTRATE, "egressPolicyRefs": [{"name": "extra"}]}
+SANDBOX: dict[str, Any] = {
+    "workload": {"image": IMAGE},
+    "substrate": SUBSTRATE,
+    "egressPolicyRefs": [{"name": "extra"}],
+}
 
 
 @pytest.fixture
