@@ -12,3 +12,11 @@ metadata:
   name: agent-team
   labels:
     apply.kagent.dev/client: "true" # The server's NetworkPolicy admits only clients from namespaces with this label.
+---
+apiVersion: v1
+kind: Namespace
+metadata:
+  name: agent-workers
+  labels:
+    # Workers run as root, with SYS_ADMIN and a directory of their node. Give no team access to this namespace.
+    pod-security.kubernetes.io/enforce: privileged

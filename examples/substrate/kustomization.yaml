@@ -1,4 +1,4 @@
-# Runs the single Pod of the trial with the Substrate that `kagent install` sets up. See docs/guides/trial.md.
+# Runs the single Pod of the trial with the Substrate that `kubectl ate install` sets up. See docs/guides/trial.md.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:

@@ -6,7 +6,7 @@ state: /var/lib/kagent-apply
 tokens: /tmp/tokens.yaml
 delete-idle-after: 24h
 tools-listen: 0.0.0.0:8085
-# Substrate's egress gateway accepts only publicly trusted certificates, which a Service cannot have.
+# By default, Substrate's egress gateway trusts only public CAs, which issue no certificate for a Service.
 tools-plaintext: true
 substrate: dns:///api.ate-system.svc:443
 substrate-router: atenet-router.ate-system.svc:443

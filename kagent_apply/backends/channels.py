@@ -158,7 +158,8 @@ def _read_pem(path: Path) -> bytes:
     if "KUBERNETES_SERVICE_HOST" in os.environ and not os.path.exists(path):  # noqa: PTH110
         raise DriverRejectedError(
             f"cannot read `{path}`: the Pod has no such file",
-            "check the volume; pod certificates need the feature gates PodCertificateRequest,"
+            "check the volume; pod certificates need the API certificates.k8s.io/v1beta1, and"
+            " the feature gates PodCertificateRequest,"
             " ClusterTrustBundle and ClusterTrustBundleProjection on the API server and the kubelets."
             " Enable them and apply the Deployment again, or see docs/guides/trial.md",
         )

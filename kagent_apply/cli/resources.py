@@ -271,7 +271,7 @@ def format_pairs(pairs: Sequence[revisions_pb2.Pair], screen: Screen) -> str:
 
 def _describe_problem(pair: revisions_pb2.Pair) -> str:
     failure = pair.last_failure and f"the last task failed: {pair.last_failure}"
-    return "; ".join(filter(None, (pair.problem, failure)))
+    return "; ".join(filter(None, (pair.problem, failure, pair.slowdown)))
 
 
 def _pair_row(pair: revisions_pb2.Pair) -> list[Cell]:

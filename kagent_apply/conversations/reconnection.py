@@ -31,8 +31,8 @@ class Reconnection:
         self._cut_off, self._silent, self._failing = Stopwatch(), Stopwatch(), Stopwatch()
         self._has_restarted = False
 
-    def note_full_pool(self) -> None:
-        """Record that the task waits for a worker, which says nothing against its actor."""
+    def note_queued(self) -> None:
+        """Record that the task waits for a worker or a boot, which says nothing against its actor."""
         self._silent.reset()
         self._failing.reset()
         self._has_restarted = False

@@ -8,6 +8,8 @@ helpers compare the two first, so that we never suspend or delete an actor that 
 from __future__ import annotations
 
 import json
+from collections.abc import Iterator
+from contextlib import contextmanager
 from functools import lru_cache
 from typing import Final
 
@@ -20,7 +22,7 @@ from kagent_apply.backends.driver import (
     ObservedActor,
     compare_actor,
 )
-from kagent_apply.model.errors import ActorGoneError
+from kagent_apply.model.errors import ActorGoneError, TemplateNotReadyError
 from kagent_apply.model.instance import AgentName, Instance, Member, PreparedRevision, instance_name
 from kagent_apply.store.sql import SqlStore
 
@@ -57,9 +59,20 @@ class InstanceActors:
     def suspend(self, instance: Instance, path: str) -> None:
         """Suspend the actor at a sub-agent path, if it exists. Raises DriverError."""
         instance = self.reread(instance)
-        if actor := find_own_actor(self.driver, instance, instance.member(path)):
-            self.driver.suspend(actor, self.timeout)
+        actor = find_own_actor(self.driver, instance, instance.member(path))
+        if actor is not None:
+            with self.restoring_templates(instance):
+                self.driver.suspend(actor, self.timeout)
         delete_spare(self.driver, instance, instance.member(path), self.timeout)
+
+    @contextmanager
+    def restoring_templates(self, instance: Instance) -> Iterator[None]:
+        """Have an instance's ActorTemplates created again if the block misses one. The caller retries."""
+        try:
+            yield
+        except TemplateNotReadyError:
+            self.driver.prepare(self.revision(instance.agent, instance.revision), self.timeout)
+            raise
 
     def _read_revision(self, agent: AgentName, digest: str) -> PreparedRevision:
         revision = self.store.revision(agent, digest)

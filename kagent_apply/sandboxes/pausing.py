@@ -12,10 +12,11 @@ from __future__ import annotations
 import logging
 import secrets
 from contextlib import suppress
+from functools import partial
 from typing import Final
 
-from kagent_apply.common.background import FailureLog, PeriodicJob
-from kagent_apply.model.errors import DriverError, SubstrateUnreachableError
+from kagent_apply.common.background import FailureLog, PeriodicJob, for_each_at_once
+from kagent_apply.model.errors import DriverError
 from kagent_apply.model.instance import Instance
 from kagent_apply.sandboxes.lease import HeldLease, LeaseLostError, lease_time
 from kagent_apply.sandboxes.lookup import InstanceActors
@@ -58,18 +59,18 @@ class InstancePauser:
         return suspended
 
     def _suspend_actors(self, instance: Instance) -> bool:
-        succeeded = True
-        for member in instance.members:
-            try:
-                self._actors.suspend(instance, member.path)
-            except DriverError as error:
-                succeeded = False
-                _LOGGER.warning(
-                    "cannot suspend an idle agent", extra={"instance": instance.id, "error": error.message}
-                )
-                if isinstance(error, SubstrateUnreachableError):
-                    break
-        return succeeded
+        # A message waits for the whole pause, so that must take no longer than its slowest upload.
+        paths = [member.path for member in instance.members]
+        return all(for_each_at_once(partial(self._suspend_actor, instance), paths))
+
+    def _suspend_actor(self, instance: Instance, path: str) -> bool:
+        try:
+            self._actors.suspend(instance, path)
+        except DriverError as error:
+            fields = {"instance": instance.id, "error": error.message}
+            _LOGGER.warning("cannot suspend an idle agent", extra=fields)
+            return False
+        return True
 
     def _renew_leases(self) -> None:
         for lease, (instance_id, request) in self._leases.copy().items():

@@ -28,7 +28,12 @@ from dataclasses import replace
 from typing import Final
 
 from kagent_apply.backends.driver import ActorName, ActorRoute, ActorState, ObservedActor
-from kagent_apply.model.errors import DriverError, DriverUnavailableError, StartFailedError
+from kagent_apply.model.errors import (
+    DriverError,
+    DriverUnavailableError,
+    StartFailedError,
+    TemplateNotReadyError,
+)
 from kagent_apply.model.instance import Instance, Member, SpareActor, admits_messages
 from kagent_apply.sandboxes.lookup import InstanceActors, delete_spare, find_own_actor
 
@@ -117,7 +122,7 @@ class ActorReplacement:
         self._delete_spare()
         # A reinstalled Substrate has no templates either.
         if not self._driver.prepare(self._revision, self._timeout):
-            raise DriverUnavailableError("the agent's ActorTemplate is not ready", "send the message again")
+            raise TemplateNotReadyError("the agent's ActorTemplate is not ready")
 
     def _delete_spare(self) -> None:
         if self._member.spare:

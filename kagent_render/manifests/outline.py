@@ -17,7 +17,9 @@ from typing import Any, Final
 from kagent_render.common.diagnostics.model import FieldPath
 from kagent_render.common.diagnostics.wording import format_choices
 from kagent_render.common.formats.fields import walk_keys_and_strings
+from kagent_render.manifests.config import DEFAULT_BUCKET
 from kagent_render.manifests.schemas.base import StrictModel
+from kagent_render.manifests.schemas.kagent_dev.harness import SnapshotPolicy
 from kagent_render.manifests.shape import FieldShape, find_field_shape, get_shape
 from kagent_render.redaction.names import to_snake_case
 
@@ -94,6 +96,9 @@ def _list_object_forms(model: type[StrictModel], shown: Collection[str]) -> list
     alternatives = next((rule.alternatives for rule in model.rules if rule.alternatives), ())
 
     def list_entries(key: str) -> list[str]:
+        # Substrate refuses every other snapshot location, unless one of its preview gates is on.
+        if model is SnapshotPolicy:
+            return [f"{key}: {DEFAULT_BUCKET}"]
         return [f"{key}: {form}" for form in _list_forms(shape.fields[key], key, shown)]
 
     # Each slot has the ways to write one entry of the object.

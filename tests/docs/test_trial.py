@@ -38,7 +38,7 @@ def _run_step(directory: Path, name: str, *, reply: str = "", failing: str = "")
     """Return the exit status and the output of a step. The command that starts with `failing` fails."""
     for linked in ("scripts", "docs", "examples"):
         (directory / linked).symlink_to(REPOSITORY / linked)
-    for program in ("docker", "helm", "kagent", "kagent-render", "kind", "kubectl", "openssl"):
+    for program in ("docker", "kagent-render", "kind", "kubectl", "openssl"):
         script = f'echo "ran {program} $1 $2" >&2; echo "$REPLY"; [ "{program} $1" != "{failing}" ]'
         (directory / program).write_text(f"#!/bin/sh\n{script}\n")
         (directory / program).chmod(0o755)

@@ -2,15 +2,15 @@ apiVersion: ate.dev/v1
 kind: WorkerPool
 metadata:
   name: shared-pool
-  namespace: agent-team
-  # The rendered ActorTemplates select the pool by these labels.
+  namespace: agent-workers
+  # The rendered ActorTemplates select the pool by these labels. The second names the team whose agents it runs.
   labels:
     kagent.dev/worker-pool-name: shared-pool
     kagent.dev/worker-pool-namespace: agent-team
 spec:
   # An instance needs room for the sandboxes of its root agent and all its Dedicated sub-agents at once.
   replicas: 4
-  workerImage: ghcr.io/kagent-dev/substrate/ateworker-gvisor:v1.0.1
+  workerImage: ghcr.io/kagent-dev/substrate/ateworker-gvisor:v1.1.0
   sandboxClasses:
   - name: gvisor
   template:

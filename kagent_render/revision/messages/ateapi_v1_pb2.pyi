@@ -388,18 +388,44 @@ class ActorCrash(_message.Message):
     def __init__(self, message: _Optional[str] = ..., crash_time: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ...) -> None: ...
 
 class Snapshot(_message.Message):
-    __slots__ = ("generation", "owner", "fidelity", "actor_template_uid", "durable_snapshot")
+    __slots__ = ("generation", "owner", "fidelity", "actor_template_uid", "durable_snapshot", "sandbox_runtime")
     GENERATION_FIELD_NUMBER: _ClassVar[int]
     OWNER_FIELD_NUMBER: _ClassVar[int]
     FIDELITY_FIELD_NUMBER: _ClassVar[int]
     ACTOR_TEMPLATE_UID_FIELD_NUMBER: _ClassVar[int]
     DURABLE_SNAPSHOT_FIELD_NUMBER: _ClassVar[int]
+    SANDBOX_RUNTIME_FIELD_NUMBER: _ClassVar[int]
     generation: int
     owner: SnapshotOwner
     fidelity: SnapshotFidelity
     actor_template_uid: str
     durable_snapshot: SnapshotStorage
-    def __init__(self, generation: _Optional[int] = ..., owner: _Optional[_Union[SnapshotOwner, str]] = ..., fidelity: _Optional[_Union[SnapshotFidelity, str]] = ..., actor_template_uid: _Optional[str] = ..., durable_snapshot: _Optional[_Union[SnapshotStorage, _Mapping]] = ...) -> None: ...
+    sandbox_runtime: ActorSandboxRuntime
+    def __init__(self, generation: _Optional[int] = ..., owner: _Optional[_Union[SnapshotOwner, str]] = ..., fidelity: _Optional[_Union[SnapshotFidelity, str]] = ..., actor_template_uid: _Optional[str] = ..., durable_snapshot: _Optional[_Union[SnapshotStorage, _Mapping]] = ..., sandbox_runtime: _Optional[_Union[ActorSandboxRuntime, _Mapping]] = ...) -> None: ...
+
+class ActorSandboxRuntime(_message.Message):
+    __slots__ = ("sandbox_class", "version")
+    SANDBOX_CLASS_FIELD_NUMBER: _ClassVar[int]
+    VERSION_FIELD_NUMBER: _ClassVar[int]
+    sandbox_class: str
+    version: VersionedSandboxCompat
+    def __init__(self, sandbox_class: _Optional[str] = ..., version: _Optional[_Union[VersionedSandboxCompat, _Mapping]] = ...) -> None: ...
+
+class VersionedSandboxCompat(_message.Message):
+    __slots__ = ("schema_version", "attributes")
+    SCHEMA_VERSION_FIELD_NUMBER: _ClassVar[int]
+    ATTRIBUTES_FIELD_NUMBER: _ClassVar[int]
+    schema_version: str
+    attributes: _containers.RepeatedCompositeFieldContainer[AttributeEntry]
+    def __init__(self, schema_version: _Optional[str] = ..., attributes: _Optional[_Iterable[_Union[AttributeEntry, _Mapping]]] = ...) -> None: ...
+
+class AttributeEntry(_message.Message):
+    __slots__ = ("key", "value")
+    KEY_FIELD_NUMBER: _ClassVar[int]
+    VALUE_FIELD_NUMBER: _ClassVar[int]
+    key: str
+    value: str
+    def __init__(self, key: _Optional[str] = ..., value: _Optional[str] = ...) -> None: ...
 
 class SnapshotStorage(_message.Message):
     __slots__ = ("state",)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import threading
 from dataclasses import replace
 from typing import Any
 from unittest.mock import AsyncMock, Mock
@@ -81,19 +82,27 @@ def test_actor_that_took_the_name_of_a_spare_is_not_deleted() -> None:
     driver.delete.assert_not_called()
 
 
+def test_pause_suspends_all_sandboxes_at_once() -> None:
+    tree = instance()
+    assert len(tree.members) > 1
+    all_have_begun = threading.Barrier(len(tree.members))
+    actors = Mock(suspend=lambda _instance, _path: all_have_begun.wait(60))
+    assert InstancePauser(Mock(claim_idle=lambda *_: tree), actors, lease_seconds=120).pause(Mock())
+
+
 def test_suspension_of_an_idle_instance_stops_when_its_lease_is_lost() -> None:
     suspended = []
 
     def suspend(_instance: object, path: str) -> None:
+        pauser._renew_leases()
         if check := CALL_CHECK.get():
             check()
         suspended.append(path)
-        pauser._renew_leases()
 
     store = Mock(claim_idle=lambda *_: instance(), renew_idle=lambda *_: False)
     pauser = InstancePauser(store, Mock(suspend=suspend), lease_seconds=120)
     assert not pauser.pause(Mock())
-    assert suspended == [""]
+    assert not suspended
 
 
 def test_connection_to_the_router_uses_its_tls_settings(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -156,7 +156,7 @@ def _collide(control: V1Control) -> None:
 @pytest.mark.parametrize("state", [ActorState.RESUMING, ActorState.SUSPENDING])
 def test_actor_whose_transition_was_interrupted_is_released(state: ActorState) -> None:
     def start(_path: str, _actor: ObservedActor) -> ObservedActor:
-        raise PoolFullError("no free workers", "")
+        raise PoolFullError("no worker has room", "")
 
     root = ObservedActor(
         name=ActorName("team", state), uid="1", template_namespace="team", actor_template="t", state=state

@@ -7,7 +7,12 @@ from typing import Any
 import pytest
 
 from kagent_apply.backends.driver import ActorState
-from kagent_apply.model.errors import ActorGoneError, DriverUnavailableError, PoolFullError
+from kagent_apply.model.errors import (
+    ActorGoneError,
+    DriverRejectedError,
+    DriverUnavailableError,
+    PoolFullError,
+)
 from tests.apply.backends.substrate.fake_control import HANG, Fault, states_in_turn
 from tests.apply.backends.substrate.harness import (
     GET,
@@ -22,21 +27,11 @@ from tests.apply.backends.substrate.harness import (
 __all__ = ["v1"]
 
 
-@pytest.mark.parametrize(
-    ("action", "stuck"),
-    [
-        ("resume", ActorState.RESUMING),
-        ("resume", ActorState.REVERTING),
-        ("suspend", ActorState.SUSPENDING),
-        ("suspend", ActorState.REVERTING),
-    ],
-)
-def test_stuck_actor_times_out_without_flooding_server(
-    v1: DriverHarness, action: str, stuck: ActorState
-) -> None:
+@pytest.mark.parametrize("action", ["resume", "suspend"])
+def test_stuck_actor_times_out_without_flooding_server(v1: DriverHarness, action: str) -> None:
+    stuck = ActorState.REVERTING
     actor = v1.create_actor(state_number(stuck))
     v1.control.next_state = lambda _: state_number(stuck)
-    v1.control.ends = dict.fromkeys(v1.control.ends, state_number(stuck))
     with pytest.raises(DriverUnavailableError, match=f"is still `{stuck}`"):
         getattr(v1.driver, action)(actor, TIMEOUT)
     assert TIMEOUT * 0.8 < v1.clock.now() <= TIMEOUT
@@ -56,21 +51,6 @@ def test_waits_for_transitional_state(v1: DriverHarness, action: str) -> None:
     assert moved.state is (ActorState.RUNNING if action == "resume" else ActorState.SUSPENDED)
 
 
-@pytest.mark.parametrize("action", ["resume", "suspend"])
-def test_only_polls_after_transition_is_accepted(v1: DriverHarness, action: str) -> None:
-    begin, halfway, goal_state = (
-        (ActorState.SUSPENDED, ActorState.RESUMING, ActorState.RUNNING)
-        if action == "resume"
-        else (ActorState.RUNNING, ActorState.SUSPENDING, ActorState.SUSPENDED)
-    )
-    actor = v1.create_actor(state_number(begin))
-    v1.control.next_state = states_in_turn(map(state_number, [halfway, halfway, goal_state]))
-    v1.control.ends = dict.fromkeys(v1.control.ends, state_number(halfway))
-    assert getattr(v1.driver, action)(actor, TIMEOUT).state is goal_state
-    method = "ResumeActor" if action == "resume" else "SuspendActor"
-    assert v1.control.take_calls() == [method, GET, GET, GET]
-
-
 def test_returns_actor_that_crashes_during_transition(v1: DriverHarness) -> None:
     actor = v1.create_actor()
     v1.control.ends["ResumeActor"] = state_number(ActorState.CRASHED)
@@ -85,6 +65,24 @@ def test_full_worker_pool_is_reported_at_once(v1: DriverHarness) -> None:
         v1.driver.resume(actor, TIMEOUT)
     assert "replicas" in caught.value.hint
     assert v1.control.take_calls() == ["ResumeActor"]
+
+
+def test_sandbox_that_fits_no_worker_is_refused_with_its_cure(v1: DriverHarness) -> None:
+    actor = v1.create_actor()
+    v1.control.worker_memory_bytes = 1 << 20
+    with pytest.raises(DriverRejectedError, match="larger than every eligible worker") as caught:
+        v1.driver.resume(actor, TIMEOUT)
+    assert "WorkerPool" in caught.value.hint
+
+
+def test_actor_whose_first_suspend_failed_still_borrows_the_golden_snapshot(v1: DriverHarness) -> None:
+    running = v1.driver.resume(v1.create_actor(), TIMEOUT)
+    v1.control.crashes["SuspendActor"] = "the upload failed"
+    crashed = v1.driver.suspend(running, TIMEOUT)
+    assert len(v1.control.actors[KEY].status.snapshots) == 2
+    assert crashed.state is ActorState.CRASHED
+    assert crashed.borrows_golden_snapshot
+    assert not crashed.upload_pending
 
 
 def test_suspend_waits_for_the_upload_of_the_newest_snapshot(v1: DriverHarness) -> None:

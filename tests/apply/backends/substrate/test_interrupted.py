@@ -11,7 +11,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as some
 
 from kagent_apply.backends.driver import ActorState, ObservedActor
-from kagent_apply.backends.substrate.v1 import rule_set
+from kagent_apply.backends.substrate.policies import rule_set
 from kagent_apply.model.errors import DriverUnavailableError
 from tests.apply.backends.substrate.fake_control import HANG, Fault
 from tests.apply.backends.substrate.fake_v1 import V1Control

@@ -1,4 +1,0 @@
-# Settings for `kagent install`. Run it in this directory.
-install:
-  substrate:
-    valuesFiles: [substrate-values.yaml]
