@@ -1,8 +1,7 @@
 """Merge and check the environment variables that plugins add to the agent's container.
 
 All of an agent's plugins run in one container, so their variables can clash with each other and with the
-operator's. The operator sets some variables before those of the plugins, which may override them, and others
-afterwards, which are reserved. The lists below follow the commit that `model.UPSTREAM` names.
+operator's. `reserved.py` has the variables and Secrets that the operator does not let a plugin have.
 
 Diagnostics never include a variable's value.
 """
@@ -10,98 +9,13 @@ Diagnostics never include a variable's value.
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from typing import Final
 
 from kagent_render.agentplugin.model import CompiledAgent, PluginVariable
+from kagent_render.agentplugin.reserved import FORWARDED_VARIABLES, is_dropped_variable, is_reserved_secret
 from kagent_render.common.diagnostics.model import Diagnostic, Severity
 from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.formats.fields import get_field
 from kagent_render.manifests.hub import AgentPlugin, PlatformAgent, Secret
-
-HOME_VARIABLE: Final = "PLATFORM_AGENT_HOME"
-"""The variable that sets the agent's home directory. Changing it does not move the volume mounts."""
-
-RESERVED_VARIABLES: Final = (
-    "HERMES_MANAGED_DIR",
-    "CREDENTIAL_PROXY_URL",
-    "PATH",
-    "PYTHONPATH",
-    "HINDSIGHT_API_URL",
-    "MEMORY_PROVIDER",
-    "AGENT_SHARED_STATE_SETUP",
-    "API_SERVER_MODEL_NAME",
-    "HERMES_GATEWAY_PROFILE",
-)
-"""Variables that the operator appends after the plugins' variables. Plugins cannot override them."""
-_FORWARDED_VARIABLES: Final = frozenset(
-    {
-        "ALERT_DAILY_LIMIT_CRITICAL",
-        "ALERT_DAILY_LIMIT_INFO",
-        "ALERT_DAILY_LIMIT_WARNING",
-        "EOD_EXCLUDE_NAMESPACES",
-        "OTEL_SDK_DISABLED",
-    }
-)
-"""Variables that the kube-agents operator copies from the PlatformAgent's `spec.deployment.env`."""
-
-_CLUSTER_VARIABLES: Final = (
-    "AGENT_BROWSER_ARGS",
-    "GKE_PROJECT_ID",
-    "GKE_CLUSTER_NAME",
-    "GKE_LOCATION",
-    "GCP_PROJECT_ID",
-    "KUBE_CONTEXT_NAME",
-    "KUBE_DEFAULT_NAMESPACE",
-)
-_GOOGLE_CHAT_VARIABLES: Final = (
-    "GOOGLE_CHAT_RELAY_URL",
-    "GOOGLE_CHAT_PROJECT_ID",
-    "GOOGLE_CHAT_SUBSCRIPTION_NAME",
-    "GOOGLE_CHAT_ALLOWED_USERS",
-    "GOOGLE_CHAT_HOME_CHANNEL",
-    "GOOGLE_CHAT_ALLOW_ALL_USERS",
-)
-_SLACK_VARIABLES: Final = (
-    "SLACK_RELAY_URL",
-    "SLACK_ALLOWED_USERS",
-    "SLACK_ALLOW_ALL_USERS",
-    "SLACK_HOME_CHANNEL",
-    "SLACK_HOME_CHANNEL_NAME",
-)
-_LEADER_ELECTION_VARIABLES: Final = (
-    "ENABLE_LEADER_ELECTION",
-    "LEADER_ELECTION_LEASE_NAME",
-    "LEADER_ELECTION_NAMESPACE",
-)
-
-_DEFAULTS: Final = (
-    HOME_VARIABLE,
-    "HOME",
-    "PLATFORM_AGENT_PLUGINS_DEBUG",
-    "API_SERVER_ENABLED",
-    "API_SERVER_HOST",
-    "API_SERVER_KEY",
-    "SESSION_KV_DB_PATH",
-    "SESSION_KV_API_KEY",
-    "SESSION_KV_SALT",
-    "OTEL_SERVICE_NAME",
-    "OTEL_EXPORTER_OTLP_ENDPOINT",
-    "OTEL_EXPORTER_OTLP_PROTOCOL",
-    "OTEL_RESOURCE_ATTRIBUTES",
-)
-
-
-def operator_defaults(agent: PlatformAgent) -> tuple[str, ...]:
-    """Return the names of the environment variables that the operator sets but a plugin may override."""
-    google_chat = agent.google_chat is not None and agent.google_chat.enabled
-    slack = agent.slack is not None and agent.slack.enabled
-    return (
-        *_DEFAULTS,
-        *(name for name in agent.variables if name in _FORWARDED_VARIABLES),
-        *_CLUSTER_VARIABLES,
-        *(_GOOGLE_CHAT_VARIABLES if google_chat else ()),
-        *(_SLACK_VARIABLES if slack else ()),
-        *(_LEADER_ELECTION_VARIABLES if agent.replicas > 1 else ()),
-    )
 
 
 def _merge_by_name(entries: Iterable[PluginVariable]) -> tuple[PluginVariable, ...]:
@@ -116,30 +30,34 @@ def plugin_variables(plugins: Iterable[AgentPlugin]) -> Iterator[PluginVariable]
             yield PluginVariable(plugin, index, variable)
 
 
-def gateway_variables(plugins: Iterable[AgentPlugin]) -> tuple[PluginVariable, ...]:
-    """Merge the `spec.env` of all plugins into the list to add to the agent's container.
-
-    Entries whose name is in `RESERVED_VARIABLES`, such as `PATH`, are dropped. The kube-agents operator sets
-    those variables too, and server-side apply rejects an `env` list with duplicate names.
-    """
-    return _merge_by_name(
-        entry for entry in plugin_variables(plugins) if entry.name not in RESERVED_VARIABLES
-    )
+def gateway_variables(agent: PlatformAgent, plugins: Iterable[AgentPlugin]) -> tuple[PluginVariable, ...]:
+    """Merge the `spec.env` of all plugins into the list that the operator adds to the agent's container."""
+    kept = [entry for entry in plugin_variables(plugins) if not is_dropped_variable(agent, entry.name)]
+    return _merge_by_name(kept)
 
 
 def check_environment(agent: PlatformAgent, rendered: Sequence[AgentPlugin]) -> Iterator[Diagnostic]:
-    """Report plugin environment variables that clash with the operator's or with another plugin's."""
+    """Report the variables of plugins that the operator refuses, or that clash with another plugin's."""
+    for entry in find_reserved_secrets(agent, rendered):
+        yield _report_reserved_secret(agent, entry)
     allowed = []
     for entry in _effective_definitions(rendered):
-        if entry.name in RESERVED_VARIABLES:
-            yield _report_reserved(entry)
+        if is_dropped_variable(agent, entry.name):
+            yield _report_dropped(entry)
         else:
             allowed.append(entry)
-    overridable = frozenset(operator_defaults(agent))
-    for entry in _merge_by_name(allowed):
-        if entry.name in overridable:
-            yield _report_override(entry)
     yield from _find_conflicts(allowed)
+
+
+def find_reserved_secrets(agent: PlatformAgent, plugins: Iterable[AgentPlugin]) -> Iterator[PluginVariable]:
+    """Yield the entries that read a reserved Secret. The operator also counts optional and replaced ones."""
+    for entry in plugin_variables(plugins):
+        if is_reserved_secret(agent, _get_secret_name(entry)):
+            yield entry
+
+
+def _get_secret_name(entry: PluginVariable) -> str:
+    return get_field(entry.variable.source, "secretKeyRef", "name") or ""
 
 
 def _effective_definitions(plugins: Sequence[AgentPlugin]) -> Iterator[PluginVariable]:
@@ -162,30 +80,25 @@ def _content(entry: PluginVariable) -> object:
     return entry.variable.value or "", entry.variable.source
 
 
-def _report_reserved(entry: PluginVariable) -> Diagnostic:
+def _report_dropped(entry: PluginVariable) -> Diagnostic:
+    hint = "remove the variable; if the plugin needs the value, let it read a variable with another name"
+    if entry.name in FORWARDED_VARIABLES:
+        hint = "remove the variable, and set it in `spec.deployment.env` of the PlatformAgent instead"
     return _env_diagnostic(
         entry,
         Reason.RESERVED_ENV_NAME,
-        f"`{entry.name}` is reserved by the operator; a plugin that sets it makes the workload invalid",
-        hint="rename the variable, or remove it to use the operator's value",
+        f"the operator reserves `{entry.name}`, so the plugin's value would never reach the agent",
+        hint=hint,
     )
 
 
-def _report_override(entry: PluginVariable) -> Diagnostic:
-    if entry.name == HOME_VARIABLE:
-        return _env_diagnostic(
-            entry,
-            Reason.ENV_OVERRIDES_OPERATOR,
-            f"`{entry.name}` changes the agent's home directory but does not move the volume mounts",
-            hint="remove the entry, or set `spec.harness.hermes.agentHome` of the PlatformAgent",
-            severity=Severity.WARNING,
-        )
-    return _env_diagnostic(
-        entry,
-        Reason.ENV_OVERRIDES_OPERATOR,
-        f"`{entry.name}` overrides a variable that the operator sets",
-        hint="remove the variable unless the whole agent, not only this plugin, should use this value",
-        severity=Severity.INFO,
+def _report_reserved_secret(agent: PlatformAgent, entry: PluginVariable) -> Diagnostic:
+    return entry.plugin.document.diagnostic(
+        Reason.FORBIDDEN_VOLUME_MOUNT,
+        ("spec", "env", entry.index, "valueFrom", "secretKeyRef", "name"),
+        f"a plugin may not read Secret `{_get_secret_name(entry)}`, which is reserved for kube-agents,"
+        f" so the operator would stop updating PlatformAgent `{agent.name}`",
+        hint="give the plugin a Secret of its own, and name that Secret here",
     )
 
 

@@ -249,8 +249,6 @@ def convert_agent(document: Document, spec: Mapping[str, Any], model: PlatformAg
     harness, deployment = model.harness, model.deployment or Deployment()
     hermes, memory = harness.hermes or Hermes(), harness.memory or Memory()
     tuning, experimental = harness.tuning or Tuning(), harness.experimental or Experimental()
-    integration = model.integration or Integration()
-    chat, slack = integration.google_chat, integration.slack
     return hub.PlatformAgent(
         ref=document.ref,
         spec=spec,
@@ -258,12 +256,8 @@ def convert_agent(document: Document, spec: Mapping[str, Any], model: PlatformAg
         annotations=document.value["metadata"].get("annotations") or {},
         home=hermes.agent_home or hub.DEFAULT_HOME,
         tuning=_convert_limits(tuning),
-        max_in_progress=tuning.max_in_progress,
         memory_provider=memory.provider or "",
         front_door=bool(experimental.platform_front_door),
-        google_chat=hub.GoogleChat(bool(chat.enabled), chat.mode or "") if chat else None,
-        slack=hub.Slack(bool(slack.enabled)) if slack else None,
-        replicas=_count_replicas(deployment),
         variables=tuple(entry.name for entry in deployment.env or () if entry.value_from is None),
         volumes=_list_volume_names(deployment),
         mounts=_list_mount_paths(deployment),
@@ -278,11 +272,6 @@ def _convert_limits(tuning: Tuning) -> dict[str, hub.ProfileLimits]:
         for profile, limits in profiles.items()
         if limits is not None
     }
-
-
-def _count_replicas(deployment: Deployment) -> int:
-    availability = deployment.availability or Availability()
-    return 1 if availability.replicas is None else availability.replicas
 
 
 def _list_volume_names(deployment: Deployment) -> tuple[str, ...]:
