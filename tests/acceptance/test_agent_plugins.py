@@ -15,6 +15,7 @@ from tests.running import run
 from tests.support import REPOSITORY
 
 PLUGIN, AGENT = "stockouthandler", "platform-agent"
+IMAGE_VOLUMES = "kubeagents.x-k8s.io/enable-image-volumes"
 
 
 @pytest.fixture
@@ -99,18 +100,33 @@ def test_unknown_profile(project: Project, profile: str, severity: str) -> None:
         ("eks-1.33", None, ["ConfigInvalid"]),
     ],
 )
-def test_image_volumes(project: Project, version: str, annotation: str | None, reasons: list[str]) -> None:
-    project.edit(CONFIG, "spec.kubeVersion", version)
+def test_image_volumes(component: Project, version: str, annotation: str | None, reasons: list[str]) -> None:
+    component.edit(CONFIG, "spec.kubeVersion", version)
     if annotation:
-        project.edit(AGENT, "metadata.annotations", {"kubeagents.x-k8s.io/enable-image-volumes": annotation})
-    assert [error["reason"] for error in project.run("render").errors] == reasons
+        component.edit(AGENT, "metadata.annotations", {IMAGE_VOLUMES: annotation})
+    assert [error["reason"] for error in component.run("render").errors] == reasons
 
 
-def test_prediction_admits_an_unknown_version(project: Project) -> None:
-    for version in ("1.35", None):
+@pytest.mark.parametrize(
+    ("version", "annotation", "is_copied"),
+    [
+        ("1.35", None, False),
+        (None, None, False),
+        ("1.33", None, True),
+        ("1.33", "true", False),
+        ("1.35", "false", True),
+    ],
+)
+def test_operator_copies_what_it_cannot_mount(
+    project: Project, version: str | None, annotation: str | None, is_copied: bool
+) -> None:
+    if version:
         project.edit(CONFIG, "spec.kubeVersion", version)
-        result = run("render", "--offline", cwd=project.root)
-        assert ("assuming Kubernetes 1.35" in result.out + result.err) == (version is None)
+    if annotation:
+        project.edit(AGENT, "metadata.annotations", {IMAGE_VOLUMES: annotation})
+    assert [plugin["reason"] for plugin in project.render()["agentPlugins"]] == ["Applied"]
+    settings = project.read("revision.lock.yaml")["spec"].get("settings", {})
+    assert ("pluginInitContainers" in settings) is is_copied
 
 
 def test_agent_needs_no_plugins(project: Project) -> None:
@@ -136,12 +152,31 @@ def test_plugin_is_mounted_and_enabled_in_its_profile(
     assert [name for name, text in entries.items() if PLUGIN in text] == [f"profile-{profile}.overlay.yaml"]
     overlay = yaml.safe_load(entries[f"profile-{profile}.overlay.yaml"])
     assert PLUGIN in overlay["plugins"]["enabled"]
-    assert "stockout" in overlay["platform_toolsets"]["google_chat"]
+    assert "stockout" in overlay["platform_toolsets"]["api_server"]
 
 
-def test_platforms_apply_to_the_pod_and_an_edit_restarts_it(component: Project) -> None:
+def test_edit_of_the_config_restarts_the_pod(component: Project) -> None:
     before = render_pod(component)
-    component.edit(PLUGIN, "spec.config", "platforms: {pubsub: {enabled: true}}")
+    component.edit(PLUGIN, "spec.config", "approvals: {mode: manual}")
     assert render_pod(component) != before
-    managed = yaml.safe_load(component.read("configmap.yaml")["data"]["managed-config.yaml"])
-    assert managed["platforms"].keys() >= {"pubsub", "google_chat"}
+
+
+def test_platforms_apply_to_the_whole_pod(project: Project) -> None:
+    """Two plugins in different profiles can clash only over a setting that the profiles share."""
+    source = project.root / f"agents/{PLUGIN}.yaml"
+    other = yaml.safe_load(source.read_text())
+    other["metadata"]["name"] = "other"
+    for key, reasons in (("platforms", ["PluginConflict"]), ("approvals", [])):
+        other["spec"].update(targetProfile="platform", config=f"{key}: {{pubsub: {{enabled: false}}}}")
+        source.with_name("other.yaml").write_text(yaml.safe_dump(other))
+        project.edit(PLUGIN, "spec.config", f"{key}: {{pubsub: {{enabled: true}}}}")
+        diagnostics = project.render()["diagnostics"]
+        assert [found["reason"] for found in diagnostics if found["severity"] == "warning"] == reasons
+
+
+@pytest.mark.parametrize("platforms", ["{pubsub: {enabled: true}}", "{}", "null"])
+def test_component_refuses_platforms(component: Project, platforms: str) -> None:
+    component.edit(PLUGIN, "spec.config", f"platforms: {platforms}")
+    error = component.refuse()
+    assert (error["reason"], error["field"]) == ("PluginConfigDropped", "spec.config")
+    assert "your own ConfigMap `platform-agent-config`" in error["hint"]

@@ -14,7 +14,7 @@ UPSTREAM: Final = (
     "kagent.dev_harnesses",
     "kagent.dev_modelconfigs",
     "kagent.dev_remotemcpservers",
-    "kubeagents.x-k8s.io_agentplugins",
+    "kube-agents-0.71/kubeagents.x-k8s.io_agentplugins",
 )
 UPSTREAM_ONLY: Final = ("kagent.dev_modelconfigs", "kagent.dev_remotemcpservers")
 """CRDs that this project does not ship."""

@@ -7,6 +7,7 @@ from typing import Any
 import pytest
 
 from kagent_render.common.formats.document import Document
+from kagent_render.manifests.hub import KUBEAGENTS_GROUP
 from tests.api_server import ApiServer
 from tests.cluster.definitions import UPSTREAM_ONLY, upstream
 from tests.committed import valid_manifests
@@ -43,4 +44,20 @@ def test_every_object_is_stored(server_with_crds: ApiServer) -> None:
         response = server_with_crds.create({**document.value, "metadata": metadata})
         if response.refused:
             rejected[_name(document)] = response.message
+    assert rejected == {}
+
+
+def test_kube_agents_stores_our_examples() -> None:
+    """Use kube-agents' own CRDs, which unlike ours include the PlatformAgent."""
+    documents = [document for document in valid_manifests() if document.ref.group == KUBEAGENTS_GROUP]
+    assert {document.ref.kind for document in documents} == {"AgentPlugin", "PlatformAgent"}
+    rejected: dict[str, Any] = {}
+    with ApiServer() as server:
+        for plural in ("agentplugins", "platformagents"):
+            server.define(upstream(f"kube-agents-0.71/{KUBEAGENTS_GROUP}_{plural}"))
+        for document in documents:
+            metadata = {"namespace": "default", **document.value["metadata"]}
+            response = server.create({**document.value, "metadata": metadata})
+            if response.refused:
+                rejected[_name(document)] = response.message
     assert rejected == {}

@@ -16,7 +16,7 @@ _SECTIONS = sections(_PAGE, 2)
 
 
 def test_operator_version() -> None:
-    assert f"`{UPSTREAM}`" in _PAGE
+    assert _PAGE.count(UPSTREAM) == 1
 
 
 def test_config_key_table() -> None:

@@ -23,7 +23,7 @@ ENV: Final[tuple[dict[str, Any], ...]] = (
     {"name": "TOKEN", "valueFrom": {"secretKeyRef": {"name": "plugins", "key": "token"}}},
     {"name": "LEVEL", "value": "debug"},
     {"name": "LEVEL_OF_OTHERS"},
-    {"name": "HOME", "value": "/elsewhere"},
+    {"name": "PLUGIN_HOME", "value": "/elsewhere"},
     {"name": "NODE", "valueFrom": {"fieldRef": {"fieldPath": "spec.nodeName"}}},
 )
 CONFIGS: Final = (

@@ -56,7 +56,7 @@ def compile_plugins(
 
 
 def entries(result: CompiledAgent) -> dict[str, str]:
-    """Return the operator's ConfigMap entries with the patch applied."""
+    """Return the operator's overlays with the patch applied."""
     return dict(sorted({**config_map_data(result.agent, ()), **result.data}.items()))
 
 
@@ -64,10 +64,6 @@ def overlay(result: CompiledAgent, profile: str) -> Any:
     """Return a profile's parsed overlay, or None if it has none."""
     text = entries(result).get(f"profile-{profile}.overlay.yaml")
     return None if text is None else yaml.safe_load(text)
-
-
-def managed(result: CompiledAgent) -> Any:
-    return yaml.safe_load(entries(result)["managed-config.yaml"])
 
 
 def _document(kind: str, name: str, namespace: str, spec: Any) -> Document:

@@ -29,7 +29,7 @@ from kagent_render.manifests.hub import (
 NAMESPACE = "kubeagents-system"
 AGENT = "platform-agent"
 HASH = "0e" * 32
-DATA = {"managed-config.yaml": "approvals:\n  cron_mode: approve\n", "managed.env": ""}
+DATA = {"profile-default.overlay.yaml": "approvals:\n  mode: manual\n"}
 
 
 def sourced(kind: str, name: str, namespace: str, spec: dict[str, Any]) -> dict[str, Any]:

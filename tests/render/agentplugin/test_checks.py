@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 from syrupy.assertion import SnapshotAssertion
 
-from kagent_render.agentplugin.checks import check_agent, check_replaced_entries, report_assumptions
+from kagent_render.agentplugin.checks import check_agent, check_replaced_entries, report_unknown_agent
 from kagent_render.agentplugin.compile import compile_agent
 from kagent_render.agentplugin.model import PullFailure
 from kagent_render.agentplugin.status import report_orphans
@@ -16,7 +16,6 @@ from kagent_render.manifests.external import create_stand_in_document
 from kagent_render.manifests.hub import (
     IMAGE_VOLUMES_ANNOTATION,
     AgentPlugin,
-    GoogleChat,
     ObjectKey,
     PlatformAgent,
     PluginEnvVar,
@@ -194,7 +193,7 @@ def test_every_diagnostic_has_position_and_hint() -> None:
     of = agent(front_door=True, pod_annotations={HASH: "1"}, volumes=("plugin-c",))
     found = [*_check(*faulty, of=of, images=GONE), *_check(plugin("p"), kube_version=None)]
     found += report_orphans([plugin("p", "x"), plugin("q", "")], {(NAMESPACE, AGENT)})
-    assert len({diagnostic.reason for diagnostic in found}) == 12
+    assert len({diagnostic.reason for diagnostic in found}) == 11
     for diagnostic in found:
         assert diagnostic.source is not None
         assert diagnostic.source.line > 1
@@ -206,11 +205,12 @@ def test_every_diagnostic_has_position_and_hint() -> None:
 @pytest.mark.parametrize(
     ("lengths", "expected"), [((1000, 1000), []), ((600_000,), []), ((500_000, 600_000, 1000), ["p1"])]
 )
+@pytest.mark.parametrize("key", ["approvals", "platforms"])
 def test_oversized_config_map_is_reported_at_largest_config(
-    lengths: tuple[int, ...], expected: list[str]
+    key: str, lengths: tuple[int, ...], expected: list[str]
 ) -> None:
     plugins = [
-        plugin(f"p{index}", config=f"approvals: {{k{index}: {'x' * length}}}")
+        plugin(f"p{index}", config=f"{key}: {{k{index}: {'x' * length}}}")
         for index, length in enumerate(lengths)
     ]
     assert [_summarize(found) for found in _check(*plugins)] == [
@@ -230,10 +230,10 @@ def test_config_map_size_counts_the_bytes_of_keys_and_values(last_entry: str, is
 
 
 def test_replacing_the_operators_entries_is_a_warning() -> None:
-    compiled = compile_plugins(plugin("p"), plugin("q", profile="platform", config="platforms: {a: {}}"))
+    compiled = compile_plugins(plugin("p"), plugin("q", profile="platform"))
     (found,) = check_replaced_entries(compiled)
     assert _summarize(found) == ("OperatorConfigReplaced", "warning", f"{AGENT}: metadata.name")
-    assert "`managed-config.yaml` and `profile-platform.overlay.yaml` with" in found.message
+    assert "replaces `profile-platform.overlay.yaml` with" in found.message
     assert not list(check_replaced_entries(compile_plugins(plugin("p"))))
 
 
@@ -242,19 +242,19 @@ def test_replacing_the_operators_entries_is_a_warning() -> None:
     [
         (True, "1.35", []),
         (True, "1.34", []),
-        (True, None, ["kind"]),
+        (True, None, []),
         (False, "1.35", ["spec.agentRef"]),
-        (False, None, ["spec.agentRef", "kind"]),
+        (False, None, ["spec.agentRef"]),
     ],
 )
-def test_unknown_agent_or_cluster_is_noted_on_the_first_plugin(
+def test_unknown_agent_is_noted_on_the_first_plugin(
     is_known: bool, kube_version: str | None, fields: list[str]
 ) -> None:
     of = agent()
     if not is_known:
         of = replace(of, document=create_stand_in_document(of.ref.api_version, ObjectKey.of(of.ref)))
     compiled = compile_agent(of, [plugin("p"), plugin("q")], kube_version, {}, for_operator=True)
-    found = list(report_assumptions(compiled))
+    found = list(report_unknown_agent(compiled))
     assert [_summarize(note) for note in found] == [
         ("PluginNotChecked", "info", f"p: {field}") for field in fields
     ]
@@ -394,15 +394,17 @@ SECRET = {"secretKeyRef": {"name": "s", "key": "k"}}
             ],
             id="values are compared exactly",
         ),
-        pytest.param(variables(path="1", home="2"), variables(PATHS="3"), [], id="similar names"),
+        pytest.param(
+            variables(MY_PATH="1", gcp_project_id="2"), variables(PATHS="3"), [], id="similar names"
+        ),
         pytest.param(
             (*variables(PATH="1"), *variables(PATH="2", HOME="/x", API_SERVER_KEY="y", PYTHONPATH="3")),
             (),
             [
                 ("ReservedEnvName", "error", "p: spec.env[1].name"),
+                ("ReservedEnvName", "error", "p: spec.env[2].name"),
+                ("ReservedEnvName", "error", "p: spec.env[3].name"),
                 ("ReservedEnvName", "error", "p: spec.env[4].name"),
-                ("EnvOverridesOperator", "info", "p: spec.env[2].name"),
-                ("EnvOverridesOperator", "info", "p: spec.env[3].name"),
             ],
             id="several in one plugin",
         ),
@@ -425,25 +427,16 @@ SECRET = {"secretKeyRef": {"name": "s", "key": "k"}}
         pytest.param(
             variables(PLATFORM_AGENT_HOME="/x"),
             (),
-            [("EnvOverridesOperator", "warning", "p: spec.env[0].name")],
+            [("ReservedEnvName", "error", "p: spec.env[0].name")],
             id="the agent's home",
         ),
         pytest.param(
             (),
             variables(X="1", SESSION_KV_DB_PATH="/x"),
-            [("EnvOverridesOperator", "info", "q: spec.env[1].name")],
-            id="a default",
+            [("ReservedEnvName", "error", "q: spec.env[1].name")],
+            id="set by the operator",
         ),
-        pytest.param(
-            variables(HOME="/x"),
-            variables(HOME="/y"),
-            [
-                ("EnvOverridesOperator", "info", "q: spec.env[0].name"),
-                ("PluginConflict", "warning", "q: spec.env[0].name"),
-            ],
-            id="conflict over a default",
-        ),
-        pytest.param(variables(GOOGLE_CHAT_RELAY_URL="x"), (), [], id="variable of disabled platform"),
+        pytest.param(variables(GOOGLE_CHAT_RELAY_URL="x"), (), [], id="no longer set by the operator"),
     ],
 )
 def test_variable_diagnostics(
@@ -452,12 +445,6 @@ def test_variable_diagnostics(
     found = _check(plugin("q", env=second), plugin("p", env=first))
     assert [_summarize(diagnostic) for diagnostic in found] == expected
     assert all(diagnostic.sensitive for diagnostic in found)
-
-
-def test_overriding_enabled_platform_variable_is_reported() -> None:
-    of = agent(google_chat=GoogleChat(enabled=True))
-    (diagnostic,) = _check(plugin("p", env=variables(GOOGLE_CHAT_RELAY_URL="x")), of=of)
-    assert diagnostic.reason == "EnvOverridesOperator"
 
 
 def test_variable_conflict_is_reported_once() -> None:

@@ -258,11 +258,6 @@ def test_variable_dependency_is_met_by_any_plugin_or_operator(
     assert check([requires(env=("TOKEN",))], *plugins, defined=defined) == []
 
 
-def test_reserved_variable_is_no_missing_dependency() -> None:
-    """The operator always sets it, and a plugin that followed the hint and set it would be refused."""
-    assert check([requires(env=("CREDENTIAL_PROXY_URL",))], plugin()) == []
-
-
 def test_missing_dependencies_are_reported_together(snapshot: SnapshotAssertion) -> None:
     known = requires("a", "b", env=("ONE", "TWO", "HOME"))
     (found,) = check([known], plugin(profile="platform", env="token"), defined=("HOME",))

@@ -135,7 +135,7 @@ def _output(result: CompiledAgent) -> tuple[Any, ...]:
 def test_input_order_does_not_affect_output(plugins: list[AgentPlugin], random: Any, version: str) -> None:
     shuffled = list(plugins)
     random.shuffle(shuffled)
-    of = agent(front_door=True, max_in_progress=1, tuning={"platform": ProfileLimits(8, 200)})
+    of = agent(front_door=True, tuning={"platform": ProfileLimits(8, 200)})
     first = compile_plugins(*plugins, of=of, kube_version=version)
     assert _output(first) == _output(compile_plugins(*shuffled, of=of, kube_version=version))
 

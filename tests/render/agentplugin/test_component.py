@@ -28,7 +28,7 @@ PLUGIN = agent_plugin(
 )
 
 KUSTOMIZATION = r"""# Written by kagent-render: edits are replaced.
-# The changes that the gke-labs/kube-agents@f4e8b934 operator would make for
+# The changes that the kube-agents operator would make for
 # PlatformAgent kubeagents-system/platform-agent and its plugins.
 # If the operator manages this agent, set `spec.pluginTarget: operator` instead.
 apiVersion: kustomize.config.k8s.io/v1alpha1
@@ -54,10 +54,9 @@ kind: ConfigMap
 metadata:
   name: platform-agent-config
 data:
-  managed-config.yaml: | # pragma: allowlist secret
+  profile-default.overlay.yaml: |
     approvals:
-      cron_mode: approve
-  managed.env: ""
+      mode: manual
 """
 
 GATEWAY_START = f"""apiVersion: apps/v1
@@ -203,7 +202,7 @@ def test_multiline_data_uses_literal_blocks() -> None:
 )
 def test_flux_substitution_is_disabled_when_needed(config: str, variable: str, annotated: list[str]) -> None:
     plugin = agent_plugin("stockout", PluginEnvVar("A", variable))
-    files = files_of(compiled_agent(plugin, data={"managed-config.yaml": config}))
+    files = files_of(compiled_agent(plugin, data={"profile-default.overlay.yaml": config}))
     annotation = {"kustomize.toolkit.fluxcd.io/substitute": "disabled"}
     for name in ("configmap.yaml", "gateway.yaml"):
         found = yaml.safe_load(files[name])["metadata"].get("annotations")

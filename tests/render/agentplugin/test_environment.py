@@ -4,9 +4,8 @@ from typing import Any
 
 import pytest
 
-from kagent_render.agentplugin.environment import RESERVED_VARIABLES, check_secret_keys, operator_defaults
-from kagent_render.manifests.hub import GoogleChat, PlatformAgent, Slack
-from tests.render.agentplugin.agents import NAMESPACE, agent, compile_plugins, plugin, variables
+from kagent_render.agentplugin.environment import check_secret_keys
+from tests.render.agentplugin.agents import NAMESPACE, compile_plugins, plugin, variables
 from tests.sample_manifests import object_index
 
 
@@ -34,68 +33,12 @@ def test_rejected_plugins_set_no_variables() -> None:
     assert _env(plugin("not-valid", env=variables(X="1")), plugin("sessionstore", env=variables(X="1"))) == []
 
 
-@pytest.mark.parametrize("name", RESERVED_VARIABLES)
+@pytest.mark.parametrize("name", ["PATH", "https_proxy", "SESSION_KV_DB_PATH"])
 def test_reserved_variables_are_omitted(name: str) -> None:
     assert _env(plugin("a", env=variables(X="1", **{name: "2"}, Y="3"))) == [
         ("X", "a", 0, "1"),
         ("Y", "a", 2, "3"),
     ]
-
-
-def test_operator_default_can_be_overridden() -> None:
-    assert _env(plugin("a", env=variables(SESSION_KV_DB_PATH="/x"))) == [("SESSION_KV_DB_PATH", "a", 0, "/x")]
-
-
-EVERYTHING = agent(
-    variables=("OTEL_SDK_DISABLED", "OTEL_SERVICE_NAME", "EOD_EXCLUDE_NAMESPACES"),
-    google_chat=GoogleChat(enabled=True),
-    slack=Slack(enabled=True),
-    replicas=2,
-)
-
-
-def test_operator_variable_names_and_order() -> None:
-    assert " ".join(operator_defaults(EVERYTHING)) == (
-        "PLATFORM_AGENT_HOME HOME PLATFORM_AGENT_PLUGINS_DEBUG API_SERVER_ENABLED API_SERVER_HOST"
-        " API_SERVER_KEY SESSION_KV_DB_PATH SESSION_KV_API_KEY SESSION_KV_SALT OTEL_SERVICE_NAME"
-        " OTEL_EXPORTER_OTLP_ENDPOINT OTEL_EXPORTER_OTLP_PROTOCOL OTEL_RESOURCE_ATTRIBUTES OTEL_SDK_DISABLED"
-        " EOD_EXCLUDE_NAMESPACES AGENT_BROWSER_ARGS"
-        " GKE_PROJECT_ID GKE_CLUSTER_NAME GKE_LOCATION GCP_PROJECT_ID KUBE_CONTEXT_NAME"
-        " KUBE_DEFAULT_NAMESPACE GOOGLE_CHAT_RELAY_URL GOOGLE_CHAT_PROJECT_ID GOOGLE_CHAT_SUBSCRIPTION_NAME"
-        " GOOGLE_CHAT_ALLOWED_USERS GOOGLE_CHAT_HOME_CHANNEL GOOGLE_CHAT_ALLOW_ALL_USERS SLACK_RELAY_URL"
-        " SLACK_ALLOWED_USERS SLACK_ALLOW_ALL_USERS SLACK_HOME_CHANNEL SLACK_HOME_CHANNEL_NAME"
-        " ENABLE_LEADER_ELECTION LEADER_ELECTION_LEASE_NAME LEADER_ELECTION_NAMESPACE"
-    )
-    assert " ".join(RESERVED_VARIABLES) == (
-        "HERMES_MANAGED_DIR CREDENTIAL_PROXY_URL PATH PYTHONPATH HINDSIGHT_API_URL MEMORY_PROVIDER"
-        " AGENT_SHARED_STATE_SETUP API_SERVER_MODEL_NAME HERMES_GATEWAY_PROFILE"
-    )
-
-
-@pytest.mark.parametrize(
-    ("of", "name", "there"),
-    [
-        (agent(), "SESSION_KV_DB_PATH", True),
-        (agent(), "GOOGLE_CHAT_RELAY_URL", False),
-        (agent(google_chat=GoogleChat()), "GOOGLE_CHAT_RELAY_URL", False),
-        (agent(google_chat=GoogleChat(enabled=True)), "GOOGLE_CHAT_RELAY_URL", True),
-        (agent(), "SLACK_RELAY_URL", False),
-        (agent(slack=Slack()), "SLACK_RELAY_URL", False),
-        (agent(slack=Slack(enabled=True)), "SLACK_RELAY_URL", True),
-        (agent(), "ALERT_DAILY_LIMIT_INFO", False),
-        (agent(variables=("ALERT_DAILY_LIMIT_INFO",)), "ALERT_DAILY_LIMIT_INFO", True),
-        (agent(variables=("ALERT_DAILY_LIMIT_WARNING",)), "ALERT_DAILY_LIMIT_WARNING", True),
-        (agent(variables=("ALERT_DAILY_LIMIT_CRITICAL",)), "ALERT_DAILY_LIMIT_CRITICAL", True),
-        (agent(variables=("MY_OWN", "PATH")), "MY_OWN", False),
-        (agent(), "ENABLE_LEADER_ELECTION", False),
-        (agent(replicas=0), "ENABLE_LEADER_ELECTION", False),
-        (agent(replicas=3), "ENABLE_LEADER_ELECTION", True),
-        (agent(replicas=2), "ENABLE_LEADER_ELECTION", True),
-    ],
-)
-def test_operator_defaults_depend_on_agent_settings(of: PlatformAgent, name: str, there: bool) -> None:
-    assert (name in operator_defaults(of)) is there
-    assert not set(operator_defaults(of)) & set(RESERVED_VARIABLES)
 
 
 SECRETS = [

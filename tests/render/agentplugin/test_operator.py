@@ -220,7 +220,7 @@ def test_plugin_works_by_itself(tmp_path: Path) -> None:
     assert "predicted: Unknown" in rendered.err
     assert "image not inspected: stockout" in rendered.err
     assert max(map(len, rendered.err.splitlines())) <= 80
-    assert list_reasons(check(tmp_path), "info").count("PluginNotChecked") == 3
+    assert list_reasons(check(tmp_path), "info").count("PluginNotChecked") == 2
     assert generate(tmp_path) == [DEPLOYED]
     assert [run(command, "--offline", cwd=tmp_path).status for command in ("show", "graph")] == [0, 0]
 
@@ -228,7 +228,6 @@ def test_plugin_works_by_itself(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("config", "agent", "reason"),
     [
-        (OPERATOR_CONFIG.replace("1.35", "1.34"), "platform-agent", "ImageVolumeUnsupported"),
         (OPERATOR_CONFIG, "../other", "AgentNotFound"),
         (OPERATOR_CONFIG, "", "AgentNotFound"),
     ],

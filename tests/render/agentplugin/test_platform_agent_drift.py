@@ -125,8 +125,8 @@ LOCK_DAMAGE: dict[str, tuple[Any, str]] = {
 
 TOKEN = "plain-words-as-a-token"
 TOKEN_LOCATIONS = {
-    "a config in quotes": "  config: 'platforms: {slack: {token: TOKEN}}'\n",
-    "a config in a block": "  config: |\n    platforms: {slack: {token: TOKEN}}\n",
+    "a config in quotes": "  config: 'approvals: {slack: {token: TOKEN}}'\n",
+    "a config in a block": "  config: |\n    approvals: {slack: {token: TOKEN}}\n",
     "a variable in one line": "  env: [{name: API_TOKEN, value: TOKEN}]\n",
     "a variable in lines": "  env:\n  - value: TOKEN\n    name: API_TOKEN\n",
     "the agent's own variables": "  deployment: {podAnnotations: {a: b}, env: [{name: A, value: TOKEN}]}\n",

@@ -59,7 +59,7 @@ def refuse(directory: Path, *flags: str) -> Run:
 
 @pytest.mark.parametrize("number", [2**53 + 1, -(2**53) - 1, 2**64, "1e300"])
 def test_only_the_component_refuses_a_number_beyond_2_to_the_53(platform: Path, number: object) -> None:
-    config = f"  config: |\n    platforms:\n      ids:\n      - 1\n      - {number}\n"
+    config = f"  config: |\n    approvals:\n      ids:\n      - 1\n      - {number}\n"
     manifest = plugin("chat") + config
     (platform / "more.yaml").write_text(manifest)
     result = refuse(platform)
@@ -71,9 +71,9 @@ def test_only_the_component_refuses_a_number_beyond_2_to_the_53(platform: Path, 
 
 def test_pod_reads_awkward_values_from_the_component_unchanged(platform: Path) -> None:
     values = {"<<": [2**53, -(2**53), str(2**64), 1e-7, "=", "<<", "off", "12:30", "2024-01-01", "é \n\n"]}
-    (platform / "more.yaml").write_text(plugin("chat", config=json.dumps({"platforms": {"chat": values}})))
+    (platform / "more.yaml").write_text(plugin("chat", config=json.dumps({"approvals": {"chat": values}})))
     assert "PluginConfigUnmergeable" not in render(platform).out
-    assert config_data(platform)["managed-config.yaml"]["platforms"]["chat"] == values
+    assert config_data(platform)["profile-default.overlay.yaml"]["approvals"]["chat"] == values
 
 
 OLD_CLUSTERS = {

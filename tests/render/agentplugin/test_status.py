@@ -53,6 +53,10 @@ def test_normalize_name(name: str, form: str) -> None:
     ("name", "built_in"),
     [
         ("hermesotel", "hermes_otel"),
+        ("propened", "pr_opened"),
+        ("chatmetrics", "chat_metrics"),
+        ("evalruntag", "eval_run_tag"),
+        ("modelidentity", "model_identity"),
         ("sessionstore", "session_store"),
         ("sessionotelbridge", "session_otel_bridge"),
         ("toolcallaudit", "tool_call_audit"),
@@ -66,7 +70,7 @@ def test_normalize_name(name: str, form: str) -> None:
 )
 def test_built_in_name_collisions(name: str, built_in: str | None) -> None:
     assert find_built_in(name) == built_in
-    assert len(BUILT_IN_PLUGINS) == 6
+    assert len(BUILT_IN_PLUGINS) == 10
 
 
 @pytest.mark.parametrize(

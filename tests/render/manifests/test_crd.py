@@ -15,7 +15,7 @@ from tests.support import upstream_crd
 UPSTREAM_FILES: Final = {
     "Harness": "kagent.dev_harnesses.yaml",
     "AgentTemplate": "kagent.dev_agenttemplates.yaml",
-    "AgentPlugin": "kubeagents.x-k8s.io_agentplugins.yaml",
+    "AgentPlugin": "kube-agents-0.71/kubeagents.x-k8s.io_agentplugins.yaml",
 }
 _SELECTOR: Final = r"allowedAgentTemplates\.selector"
 _SOURCE: Final = r"(plugins|skills)\[\]\.source"

@@ -40,7 +40,11 @@ KINDS: Final = {
     "AgentTemplate v1alpha3": ("kagent.dev_agenttemplates.yaml", "v1alpha3", "AgentTemplate"),
     "ModelConfig v1alpha2": ("kagent.dev_modelconfigs.yaml", "v1alpha2", "ModelConfig"),
     "RemoteMCPServer v1alpha2": ("kagent.dev_remotemcpservers.yaml", "v1alpha2", "RemoteMCPServer"),
-    "AgentPlugin v1alpha1": ("kubeagents.x-k8s.io_agentplugins.yaml", "v1alpha1", "AgentPlugin"),
+    "AgentPlugin v1alpha1": (
+        "kube-agents-0.71/kubeagents.x-k8s.io_agentplugins.yaml",
+        "v1alpha1",
+        "AgentPlugin",
+    ),
 }
 
 STRICTER: Final[dict[str, Callable[[Diagnostic], bool]]] = {

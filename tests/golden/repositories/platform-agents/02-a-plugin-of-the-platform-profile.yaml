@@ -14,9 +14,3 @@ spec:
   config: |
     approvals:
       cron_mode: approve
-    platforms:
-      pubsub:
-        extra:
-          subscriptions:
-          - name: stockouts
-            skills: ["gkestockoutinvestigator:investigate"]

@@ -14,10 +14,6 @@ spec:
   config: |
     approvals:
       cron_mode: approve
-    platforms:
-      pubsub:
-        extra:
-          subscriptions: [stockouts]
 ---
 apiVersion: kubeagents.x-k8s.io/v1alpha1
 kind: AgentPlugin
@@ -28,8 +24,3 @@ spec:
   config: |
     platform_toolsets:
       pubsub: [hermes-cli, stockout]
-    platforms:
-      pubsub:
-        enabled: true
-        extra:
-          subscriptions: [alerts, stockouts]

@@ -24,6 +24,8 @@ spec:
       mode: debug
     slack:
       enabled: true
+      botTokenSecretRef: {name: slack, key: bot-token}
+      appTokenSecretRef: {name: slack, key: app-token}
       allowedUsers: [U01, U02]
   deployment:
     availability: {replicas: 2}
@@ -64,9 +66,3 @@ spec:
   env:
   - name: PROBE_INTERVAL
     value: 60s
-  config: |
-    platforms:
-      slack:
-        enabled: false
-      google_chat:
-        typing_status_text: "Working…"

@@ -1,4 +1,4 @@
-"""Test what the commands say about a plugin whose image an init container could not copy."""
+"""Test what the commands say about a plugin whose image the Component could not copy for lack of a shell."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from kagent_render.agentplugin.registry import PluginFetcher
 from kagent_render.manifests.hub import IMAGE_VOLUMES_ANNOTATION
 from tests.git_repositories import commit_all
 from tests.render.agentplugin.crafted import ROOT, directory, file
-from tests.render.agentplugin.platform import DIRECTORY, LOCK, PLATFORM_AGENT, plugin, summarize_errors
+from tests.render.agentplugin.platform import DIRECTORY, LOCK, PLATFORM_AGENT, plugin
 from tests.render.artifacts.archive.archives import tar_of
 from tests.render.artifacts.oci.documents import Json, Library
 from tests.running import Run, run
@@ -22,9 +22,8 @@ from tests.servers import serving
 pytestmark = pytest.mark.usefixtures("fresh_cache")
 
 SHELL = directory("bin") + file("bin/sh", b"\x7fELF\0", 0o755)
-ERROR, WARNING = [("PluginNeedsShell", "error")], [("PluginNeedsShell", "warning")]
+ERROR = [("PluginNeedsShell", "error")]
 UNSUPPORTED = [("ImageVolumeUnsupported", "error")]
-UNKNOWN_VERSION = [("PluginNotChecked", "info")]
 
 
 class Project:
@@ -32,10 +31,11 @@ class Project:
 
     def __init__(self, root: Path, library: Library, host: str) -> None:
         self.root, self.library, self._host = root, library, host
-        self.configure()
+        self.configure(kubeVersion="1.35")
         self.use(self.build("amd64", shell=False))
 
     def configure(self, annotation: str | None = None, platform: str = "linux/amd64", **spec: object) -> None:
+        spec.setdefault("pluginTarget", "kustomize")
         settings = {name: value for name, value in spec.items() if value is not None}
         settings["artifacts"] = {"oci": {"insecure": [self._host], "platform": platform}}
         config = {"apiVersion": "render.kagent.dev/v1alpha1", "kind": "RenderConfig", "spec": settings}
@@ -76,23 +76,23 @@ def list_problems(done: Run) -> list[tuple[str, str]]:
 
 
 @pytest.mark.parametrize(
-    ("setting", "annotation", "version", "for_operator", "for_kustomize"),
+    ("setting", "annotation", "version", "for_kustomize"),
     [
-        (True, "true", "1.34", [], []),
-        (True, "false", "1.35", ERROR, ERROR),
-        (True, None, "1.34", ERROR, ERROR),
-        (True, None, "1.35", ERROR, ERROR),
-        (True, None, None, ERROR, ERROR),
-        (None, "true", "1.34", [], []),
-        (None, "false", "1.35", UNSUPPORTED, UNSUPPORTED),
-        (None, None, "1.34", UNSUPPORTED, UNSUPPORTED),
-        (None, None, "1.35", WARNING, []),
-        (None, None, None, WARNING + UNKNOWN_VERSION, UNSUPPORTED),
-        (False, "true", "1.34", [], []),
-        (False, "false", "1.35", UNSUPPORTED, UNSUPPORTED),
-        (False, None, "1.34", UNSUPPORTED, UNSUPPORTED),
-        (False, None, "1.35", [], []),
-        (False, None, None, UNKNOWN_VERSION, UNSUPPORTED),
+        (True, "true", "1.34", []),
+        (True, "false", "1.35", ERROR),
+        (True, None, "1.34", ERROR),
+        (True, None, "1.35", ERROR),
+        (True, None, None, ERROR),
+        (None, "true", "1.34", []),
+        (None, "false", "1.35", UNSUPPORTED),
+        (None, None, "1.34", UNSUPPORTED),
+        (None, None, "1.35", []),
+        (None, None, None, UNSUPPORTED),
+        (False, "true", "1.34", []),
+        (False, "false", "1.35", UNSUPPORTED),
+        (False, None, "1.34", UNSUPPORTED),
+        (False, None, "1.35", []),
+        (False, None, None, UNSUPPORTED),
     ],
 )
 def test_image_without_a_shell(
@@ -100,10 +100,10 @@ def test_image_without_a_shell(
     setting: bool | None,
     annotation: str | None,
     version: str | None,
-    for_operator: list[tuple[str, str]],
     for_kustomize: list[tuple[str, str]],
 ) -> None:
-    for target, expected in (("operator", for_operator), ("kustomize", for_kustomize)):
+    # The operator has a copier of its own, and uses it wherever it cannot mount an image.
+    for target, expected in (("operator", []), ("kustomize", for_kustomize)):
         project.configure(annotation, pluginInitContainers=setting, kubeVersion=version, pluginTarget=target)
         done = project.run("render")
         assert sorted(list_problems(done)) == expected
@@ -127,22 +127,6 @@ def test_only_the_annotation_overrules_the_setting(
         assert (done.status, "Kubernetes 1.35" in done.err) == (0, False)
         assert ("pluginInitContainers: true" in project.lock()) is is_copied
     assert ("initContainers:" in (project.root / DIRECTORY / "gateway.yaml").read_text()) is is_copied
-
-
-def test_warning_fails_strict_until_it_is_answered(project: Project) -> None:
-    (project.root / "agent.yaml").unlink()  # Many projects have only the plugins.
-    assert project.run("render").status == 0
-    lock = project.lock()
-    for command in (["render"], ["check", "--offline", "--no-cache"], ["verify"]):
-        assert summarize_errors(project.run(*command, "--strict")) == [
-            ("PluginNeedsShell", "AgentPlugin/weather", "spec.image")
-        ]
-    entry = {"reason": "PluginNeedsShell", "object": "AgentPlugin/ops/weather", "why": "We mount it."}
-    for answer in ({"accept": [entry]}, {"pluginInitContainers": False}):
-        project.configure(None, "linux/amd64", **answer)
-        (project.root / "agent.yaml").unlink()
-        assert project.run("render", "--strict").status == 0
-        assert project.lock() == lock
 
 
 def test_image_that_was_not_inspected_is_not_said_to_lack_a_shell(project: Project) -> None:
@@ -185,27 +169,27 @@ def test_multi_platform_image_is_judged_by_the_nodes_build(
     assert list_problems(project.run("render")) == expected
 
 
-@pytest.mark.parametrize("setting", [True, None])
 @pytest.mark.parametrize("shell", [True, False], ids=["another CPU", "no shell"])
 def test_lock_gives_the_same_message_as_the_image(
-    project: Project, setting: bool | None, shell: bool, snapshot: SnapshotAssertion
+    project: Project, shell: bool, snapshot: SnapshotAssertion
 ) -> None:
     project.use(project.build("arm64", shell=shell))
-    project.configure(kubeVersion="1.35", pluginInitContainers=setting)
+    project.configure(kubeVersion="1.35", pluginInitContainers=True)
     (found,) = project.run("render").json["diagnostics"]
     assert [found["message"], found["hint"]] == snapshot
 
     project.configure(kubeVersion="1.35", pluginInitContainers=False)
     assert project.run("render", "--strict").status == 0
-    project.configure(kubeVersion="1.35", pluginInitContainers=setting)
+    project.configure(kubeVersion="1.35", pluginInitContainers=True)
     assert project.run("check", "--offline", "--no-cache").json["diagnostics"] == [found]
 
 
 def test_corrected_platform_needs_no_download(project: Project) -> None:
     project.use(project.build("arm64"))
-    project.configure(kubeVersion="1.35")
-    assert list_problems(project.run("render")) == WARNING
-    project.configure(platform="linux/arm64", kubeVersion="1.35")
+    assert project.run("render").status == 0
+    project.configure(pluginInitContainers=True)
+    assert list_problems(project.run("render", "--offline", "--no-cache")) == ERROR
+    project.configure(platform="linux/arm64", pluginInitContainers=True)
     assert list_problems(project.run("render", "--offline", "--no-cache")) == []
     assert project.run("verify", "--strict").status == 0
 
