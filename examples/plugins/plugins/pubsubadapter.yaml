@@ -11,8 +11,6 @@ spec:
     platforms:
       pubsub:
         enabled: true
-        extra:
-          project_id: example-project
     platform_toolsets:
       pubsub:
       - pubsub
