@@ -5,16 +5,6 @@ spec:
   harness: {clusterName: cluster-a, location: us-central1-a, projectId: example-project}
 ---
 apiVersion: kubeagents.x-k8s.io/v1alpha1
-kind: PlatformAgent
-metadata:
-  namespace: degraded
-  name: not-mounting
-  annotations:
-    kubeagents.x-k8s.io/enable-image-volumes: "false"
-spec:
-  harness: {clusterName: cluster-a, location: us-central1-a, projectId: example-project}
----
-apiVersion: kubeagents.x-k8s.io/v1alpha1
 kind: AgentPlugin
 metadata: {namespace: degraded, name: applied, generation: 7}
 spec:
@@ -75,18 +65,6 @@ spec:
     value: /opt/pathfinder
   - name: SESSION_KV_SALT
     value: pepper
----
-apiVersion: kubeagents.x-k8s.io/v1alpha1
-kind: AgentPlugin
-metadata: {namespace: degraded, name: unmounted}
-spec:
-  agentRef: not-mounting
-  image: registry.example.com/plugins/unmounted@sha256:2222222222222222222222222222222222222222222222222222222222222222
-  env:
-  - name: STILL_SET
-    value: "1"
-  config: |
-    platforms: {pubsub: {enabled: true}}
 ---
 apiVersion: kubeagents.x-k8s.io/v1alpha1
 kind: AgentPlugin
