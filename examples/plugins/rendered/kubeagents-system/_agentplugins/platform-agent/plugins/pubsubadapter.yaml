@@ -12,8 +12,6 @@ spec:
     platforms:
       pubsub:
         enabled: true
-        extra:
-          project_id: example-project
     platform_toolsets:
       pubsub:
       - pubsub

@@ -13,5 +13,5 @@ spec:
       value: oncall@example.com
   config: |
     platform_toolsets:
-      google_chat:
+      api_server:
       - runbooks
