@@ -13,11 +13,11 @@ from collections.abc import Collection, Iterator
 from typing import Final
 
 from kagent_render.agentplugin.config import format_names
-from kagent_render.agentplugin.contents import SYSTEM_DIRECTORIES, list_own_paths
 from kagent_render.agentplugin.model import (
     COPIED_DIRECTORY,
     MANIFEST_FILES,
     MODULE_FILE,
+    SYSTEM_DIRECTORIES,
     CompiledAgent,
     PluginImage,
 )
@@ -25,6 +25,8 @@ from kagent_render.agentplugin.status import BY_ANNOTATION, IMAGE_FIELD
 from kagent_render.common.diagnostics.model import Diagnostic, Severity
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.diagnostics.redaction import sanitize_text
+from kagent_render.common.formats.fields import get_field, get_list
+from kagent_render.common.formats.yaml_reader import YAMLInvalidError, read_first_value
 from kagent_render.manifests.config import RenderConfig
 from kagent_render.manifests.hub import AgentPlugin
 
@@ -43,7 +45,7 @@ def check_copied_code(compiled: CompiledAgent, config: RenderConfig) -> Iterator
         image = compiled.images.get(plugin.image)
         if image is None:
             continue
-        paths = list_own_paths(image.copy)
+        paths = _list_own_paths(image.copy)
         if _has_copied_directory(paths):
             if not _has_plugin_in_copied_directory(paths):
                 cause = f"only `/{COPIED_DIRECTORY}` is copied, and the plugin is not in that directory"
@@ -58,7 +60,24 @@ def check_copied_code(compiled: CompiledAgent, config: RenderConfig) -> Iterator
 
 def is_packed_for_copying(image: PluginImage) -> bool:
     """Return whether an image has its plugin in `/files`, where only an init container finds it."""
-    return _has_plugin_in_copied_directory(list_own_paths(image.copy))
+    return _has_plugin_in_copied_directory(_list_own_paths(image.copy))
+
+
+def _list_own_paths(copy: bytes) -> list[str]:
+    """Return the paths in a copy that `contents.py` wrote, which leaves out the base image.
+
+    A top-level entry that was too large to list counts as a directory, and ends in `/`.
+    """
+    try:
+        entries = get_list(read_first_value(copy), "files")
+    except YAMLInvalidError:  # The copy was forged together with its lock, which `verify` reports.
+        return []
+    paths = set()
+    for entry in entries:
+        path = str(get_field(entry, "path")).partition(" -> ")[0]  # A link is named `PATH -> TARGET`.
+        is_unlisted = get_field(entry, "omitted") == "TooLarge" and not path.endswith(".py")
+        paths.add(f"{path}/" if is_unlisted else path)
+    return sorted(paths)
 
 
 def _has_copied_directory(paths: Collection[str]) -> bool:
