@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import copy
 import json
+import re
 import shutil
 import subprocess
 from os.path import relpath
@@ -109,6 +110,8 @@ def gateway_with_plugins() -> Any:
 def test_component_adds_the_plugins_to_the_operator_objects(tmp_path: Path) -> None:
     root = shutil.copytree(PLUGINS, tmp_path / "plugins")
     edit(root / "kagent-render.yaml", "pluginTarget: operator", "pluginTarget: kustomize")
+    for path in (root / "plugins").iterdir():  # The Component leaves `platforms` to the user's ConfigMap.
+        path.write_text(re.sub(r"(?m)^    platforms:\n(      .*\n)+", "", path.read_text()))
     assert run("render", "--offline", cwd=root).status == 0
     component = str(root / "rendered/kubeagents-system/_agentplugins/platform-agent")
     overlay = shutil.copytree(GATEWAY, tmp_path / "gateway")
@@ -124,6 +127,7 @@ def test_component_adds_the_plugins_to_the_operator_objects(tmp_path: Path) -> N
     assert by_identity([built["Deployment"]]) == by_identity([expected])
     before = yaml.safe_load((GATEWAY / "configmap.yaml").read_text())["data"]
     assert built["ConfigMap"]["data"] == {**before, **manifest(component, "configmap.yaml")["data"]}
+    assert built["ConfigMap"]["data"]["managed-config.yaml"] == before["managed-config.yaml"]
 
 
 def test_example_config_map_matches_an_agent_without_plugins() -> None:
@@ -132,4 +136,5 @@ def test_example_config_map_matches_an_agent_without_plugins() -> None:
     shown = yaml.safe_load((GATEWAY / "configmap.yaml").read_text())["data"]
     assert shown.pop("leader_elect.py").startswith("#")
     del shown["managed.env"]
+    del shown["managed-config.yaml"]
     assert shown == config_map_data(agent, [])

@@ -29,7 +29,7 @@ from tests.servers import serving
 pytestmark = pytest.mark.usefixtures("fresh_cache")
 
 FOLDED_KEY = "layer\u017f"  # Go takes this long s for an ordinary one.
-MOUNTED = "  pluginInitContainers: false\n"  # The images have no shell.
+MOUNTED = "  pluginInitContainers: false\n"
 
 Publish = Callable[[Library], Json]
 Render = Callable[[Publish], Run]
