@@ -186,6 +186,7 @@ def test_hermes_loads_the_example_only_under_its_own_name(
 ) -> None:
     python = venv_install(TESTS / "oracles/hermes", "Hermes")
     edit(example.root / "kagent-render.yaml", "pluginTarget: operator", "pluginTarget: kustomize")
+    edit(example.root / "plugins/runbooks.yaml", "api_server:", "cli:")
     example.publish()
     assert run("render", cwd=example.root).status == 0
     config = config_data(example.root, OUTPUT)["profile-default.overlay.yaml"]
@@ -198,7 +199,7 @@ def test_hermes_loads_the_example_only_under_its_own_name(
 
     answer = call_tool(tmp_path / "named")
     assert "Check that the image exists." in answer
-    assert "offered by the API: True" in answer  # `platform_toolsets` lists it only for Google Chat.
+    assert "offered by the API: True" in answer  # `platform_toolsets` lists it only for `cli`.
 
     edit(example.source / "plugin.yaml", "name: runbooks", "name: run-books")
     example.publish()
