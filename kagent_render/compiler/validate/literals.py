@@ -7,7 +7,7 @@ of those values the name under which it is used, and lets `evidence.py` judge it
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from typing import Any, Final
 
 from kagent_render.common.diagnostics.model import Diagnostic, FieldPath, Severity
@@ -15,8 +15,9 @@ from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.formats.document import Document, as_mapping
 from kagent_render.common.formats.fields import get_field, walk_fields
 from kagent_render.common.values import group_by
-from kagent_render.manifests.hub import KAGENT_V1_GROUP
+from kagent_render.manifests.hub import KAGENT_V1_GROUP, KUBEAGENTS_GROUP
 from kagent_render.manifests.objects import is_data_reference, is_primary
+from kagent_render.manifests.schemas.kubeagents.config_maps import list_visible_keys
 from kagent_render.manifests.sizes import check_size, select_copied
 from kagent_render.redaction.evidence import find_evidence
 from kagent_render.redaction.names import PROSE
@@ -43,7 +44,7 @@ def find_literals(documents: Sequence[Document]) -> Iterator[tuple[Document, Fie
                 yield document, field
             if is_data_reference(field):
                 for config_map in by_name.get(("ConfigMap", document.ref.namespace, text), ()):
-                    yield from _search_config_map(config_map, copied, field[:-1])
+                    yield from _search_config_map(config_map, copied, field[:-1], document.ref.group)
 
 
 def _name_field(manifest: Any, field: FieldPath) -> str:
@@ -66,16 +67,19 @@ def _name_field(manifest: Any, field: FieldPath) -> str:
 
 
 def _search_config_map(
-    config_map: Document, referrer: Any, reference: FieldPath
+    config_map: Document, referrer: Any, reference: FieldPath, group: str
 ) -> Iterator[tuple[Document, FieldPath]]:
     selected = get_field(referrer, *reference, "key")
+    visible: Collection[Any] | None = None if selected is None else [selected]
+    if group == KUBEAGENTS_GROUP:  # Their locks omit the keys that a volume does not mount.
+        visible = list_visible_keys(referrer, reference)
     name = ""
     if "valueFrom" in reference:
         name = str(get_field(referrer, *reference[: reference.index("valueFrom")], "name"))
     elif any(str(key).removesuffix("From") in PROSE for key in reference):
         name = PROSE[0]
     for key, text in as_mapping(config_map.value.get("data")).items():
-        if selected not in (None, key):
+        if visible is not None and key not in visible:
             continue
         names = [name] if name in PROSE else [name or key, key]
         if any(find_evidence(used_as, str(text)) for used_as in names):
