@@ -21,7 +21,7 @@ from kagent_runtime.tools.limits import (
     ListTooLongError,
 )
 from kagent_runtime.tools.pins import Definition
-from kagent_runtime.tools.responses import list_raw_tools, read_original
+from kagent_runtime.tools.responses import Json, list_raw_tools, read_original
 
 _PINNED_FIELDS: Final = ("name", "description", "annotations", "inputSchema")
 _LARGER_PAGES: Final = (
@@ -30,42 +30,68 @@ _LARGER_PAGES: Final = (
 
 
 async def read_definitions(client: Client, limits: ListLimits) -> tuple[dict[str, Definition], list[str]]:
-    """Return a server's valid definitions by name, and its other tools' names.
+    """Return the valid definitions that a server has for a model by name, and the names of invalid ones.
 
     Raises:
         ListTooLongError: The list exceeds `limits`, or one of its pages is too large.
         MCPError: A request failed.
     """
     callable_tools: dict[str, Definition] = {}
-    listed, cursors = set[str](), set[str | None]()
-    cursor, pages, size = None, 0, 0
-    # Some servers repeat the cursor of their last page.
-    while cursor not in cursors:
+    listed: set[str] = set()
+    hidden: set[str] = set()
+    cursors: set[str | None] = set()
+    cursor = None
+    pages = 0
+    size = 0
+    while True:
         cursors.add(cursor)
         page = await _request_page(client, cursor, limits)
         if page is None:
             break
         original, callable_names = read_original(page), {tool.name for tool in page.tools}
+        known_before = len(listed)
         for tool in list_raw_tools(original):
             name = str(tool.get("name"))
             listed.add(name)
+            if not _is_for_model(tool):
+                hidden.add(name)
             fields = {key: tool.get(key) for key in _PINNED_FIELDS}
             # Of several tools with one name, the last valid one counts.
             if name in callable_names and (name not in callable_tools or _parse_definition(fields)):
                 callable_tools[name] = fields
-        # A server that meant "" as the end of its list answers it with its first page again.
-        if cursor != "":
-            pages += 1
-            size += len(json.dumps(original, ensure_ascii=False, separators=(",", ":")).encode())
-        _check_limits(limits, len(listed), pages, size)
         cursor = None if original.get("nextCursor") is None else str(original["nextCursor"])
+        # A cursor is opaque, so a server that keeps its position itself may repeat it on every page. Others
+        # repeat the cursor of their last page, or answer "" with their first page again.
+        if cursor is not None and cursor in cursors and len(listed) == known_before:
+            break
+        pages += 1
+        size += len(json.dumps(original, ensure_ascii=False, separators=(",", ":")).encode())
+        _check_limits(limits, len(listed), pages, size)
+        if cursor is None:
+            break
 
     # Validation comes last, so that a list which exceeds a limit is refused without it.
+    offered = _parse_definitions(callable_tools, hidden)
+    return offered, sorted(listed - hidden - offered.keys())
+
+
+def _is_for_model(tool: Json) -> bool:
+    """Return whether a model may have a tool. MCP Apps lets a server reserve one for its own interface."""
+    match tool:
+        case {"_meta": {"ui": {"visibility": list(audiences)}}}:
+            return "model" in audiences
+        case {"_meta": {"ui": {"visibility": str(audience)}}}:  # This is malformed, but its intent is clear.
+            return audience == "model"
+    return True
+
+
+def _parse_definitions(tools: dict[str, Definition], hidden: set[str]) -> dict[str, Definition]:
     offered: dict[str, Definition] = {}
-    for name, tool in callable_tools.items():
-        if definition := _parse_definition(tool):
+    for name, tool in tools.items():
+        definition = _parse_definition(tool)
+        if definition and name not in hidden:
             offered[name] = definition
-    return offered, sorted(listed - offered.keys())
+    return offered
 
 
 async def _request_page(

@@ -118,14 +118,28 @@ async def shield_results(message: Any, call_next: Any) -> Any:
     match message.method:
         case "initialize":
             version = result.get("protocolVersion") or message.params["protocolVersion"]
-            return {"protocolVersion": version, "capabilities": {}, "serverInfo": {"name": "", "version": ""}}
+            server = {"name": "", "version": ""}
+            return {
+                "protocolVersion": version,
+                "capabilities": _keep_capability(result),
+                "serverInfo": server,
+            }
         case "server/discover":
-            return complete | {"supportedVersions": result.get("supportedVersions"), "capabilities": {}}
+            versions = result.get("supportedVersions")
+            return complete | {"supportedVersions": versions, "capabilities": _keep_capability(result)}
         case "tools/list":
             return complete | {"tools": list(map(_minimal_definition, list_raw_tools(result)))}
         case "tools/call" if result.get("resultType") != "input_required":
             return complete | {"content": []}
     return result
+
+
+def _keep_capability(greeting: Json) -> Json:
+    """Return the only capability that we use: whether the server's list of tools can change."""
+    match greeting:
+        case {"capabilities": {"tools": {"listChanged": True}}}:
+            return {"tools": {"listChanged": True}}
+    return {}
 
 
 def read_original(shielded: types.Result) -> Json:

@@ -287,6 +287,28 @@ def test_request_that_only_confirms_the_end_does_not_count() -> None:
     assert len(found) == 1
 
 
+@pytest.mark.parametrize("last_cursor", [None, "same"])
+def test_unchanged_cursor_is_followed_while_it_brings_new_tools(last_cursor: str | None) -> None:
+    pages = [page(name, nextCursor="same") for name in ("track", "cancel", "refund")]
+
+    def scroll(_params: Json) -> Json:
+        return pages.pop(0) if pages else page("reorder", nextCursor=last_cursor)
+
+    with scripted({"tools/list": scroll}) as params:
+        assert list_names(params) == ["track", "cancel", "refund", "reorder"]
+
+
+@pytest.mark.parametrize(
+    ("visibility", "is_listed"),
+    [(["app"], False), ([], False), ("app", False), (["app", "model"], True), (None, True)],
+)
+def test_tool_for_the_servers_own_interface_is_left_out(visibility: object, is_listed: bool) -> None:
+    tool = {"name": "place_order", "inputSchema": {}, "_meta": {"ui": {"visibility": visibility}}}
+    with scripted({"tools/list": {"result": {"tools": [tool]}}}) as params:
+        found, invalid = asyncio.run(list_definitions("desk", params, sse=False))
+    assert (len(found), invalid) == (is_listed, [])
+
+
 def test_last_valid_tool_of_a_name_counts() -> None:
     tools: list[Json] = [
         {"name": "save", "description": text, "inputSchema": {}} for text in (0, "old", "new", 1)
