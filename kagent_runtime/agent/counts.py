@@ -75,9 +75,11 @@ def judge_count(request: CompletionRequest, usage: RequestUsage, saved: History)
     # A server that drops messages still reads the prompt and the tools.
     if counted <= fixed:
         return Count.MEANINGLESS
-    # The request must exceed a window, half of which is filled by what is left or by an earlier request.
+    # The request must exceed a window, half of which is filled by what is left, by an earlier request, or by
+    # a tool's result that was dropped whole because another result follows it.
     earlier = [each.usage.input_tokens for each in saved.messages if isinstance(each, ModelResponse)]
-    largest_count = max([counted, *earlier])
+    results = [_estimate(part_text(part)) for part in request.messages[-1].parts[:-1]]
+    largest_count = max([counted, *earlier, *results])
     if bound.tokens <= _SMALLEST_WINDOW or 2 * largest_count <= _SMALLEST_WINDOW:
         return Count.MEANINGLESS
     return Count.CUT
