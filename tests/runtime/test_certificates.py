@@ -101,7 +101,7 @@ def test_model_and_mcp_server_may_have_the_cas_that_curl_accepts(kind: str, tmp_
         env = {"KAGENT_CONFIG_JSON": json.dumps(config), "SSL_CERT_FILE": str(files.ca)}
         with running(env, tmp_path / "data") as actor:
             actor.ask()
-    expected = {"mcp", "v1"} if kind in ACCEPTED else set()
+    expected = {"mcp", "api", "v1"} if kind in ACCEPTED else set()
     assert {request.path.split("/")[1] for request in server.requests} == expected
 
 

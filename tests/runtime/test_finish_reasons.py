@@ -202,6 +202,9 @@ def test_unknown_call_that_is_answered_during_the_stream_is_no_break(
             yield message
 
     def answer(request: Request) -> None:
+        if request.command == "GET":  # The runtime asks whether this server is Ollama.
+            request.reply(status=404)
+            return
         items = ["Done."] if b"nosuch" in request.body else [*WORK[:1], Call("nosuch", {}), *WORK[1:]]
         events = str(encode_answer("anthropic", items).body).encode()
         end = events.index(b"event: message_delta")
