@@ -14,7 +14,7 @@ from kagent_local.conformance.model import Raw
 from kagent_runtime.providers.errors.reasons import UNAVAILABLE
 from kagent_runtime.providers.openrouter import forbid_dropping
 from tests.runtime.replies import counted
-from tests.runtime.strict import CLIS, ON_CLIS, Ends, World, encode_answer, open_world
+from tests.runtime.strict import CLIS, ON_CLIS, Answer, Ends, World, encode_answer, open_world
 
 NO_COMPRESSION = [{"id": "context-compression", "enabled": False}]
 
@@ -30,7 +30,7 @@ def world() -> Iterator[World]:
 def test_stream_is_judged_whatever_its_content_type(
     world: World, tmp_path: Path, api: str, content_type: str
 ) -> None:
-    answers = {"whole": "Refund 125", "cut": Ends("disconnect", ["Refund 12"])}
+    answers: dict[str, Answer] = {"whole": "Refund 125", "cut": Ends("disconnect", ["Refund 12"])}
     world.provider.script = lambda prompt: replace(
         encode_answer(CLIS.get(api, api), answers[prompt.text]), content_type=content_type
     )

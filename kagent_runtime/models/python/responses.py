@@ -20,6 +20,8 @@ from kagent_runtime.providers.finish_reasons import read_finish_reason
 from kagent_runtime.providers.silence import SilenceTimer
 
 _DONE: Final = re.compile(rb"data: ?\[DONE\]")
+_DOCUMENT: Final = re.compile(rb"\s*[<{]")
+"""Matches the start of a web page or a JSON object. No event stream starts like that."""
 _WORTH_PARSING: Final = re.compile(rb'[rR]eason"\s*:\s*"|"response\.(in)?complete|"total_?[tT]oken')
 """Matches the few lines of a stream that may have a finish reason or a total."""
 
@@ -32,16 +34,20 @@ class RawResponse:
         silence: Is told of every piece of the body, including a ping that the SDK ignores.
         finish_reasons: Every finish reason, in the server's own words.
         total_tokens: The provider's own total, or None if it has stated none.
+        has_events: Whether any line was a server-sent event's data.
         is_done: Whether a stream has had the line `[DONE]`.
     """
 
     silence: SilenceTimer = field(default_factory=SilenceTimer)
     finish_reasons: list[str] = field(default_factory=list)
     total_tokens: int | None = None
+    has_events: bool = False
     is_done: bool = False
 
     def add_event(self, text: bytes) -> None:
         """Record the facts in one line of a stream, or in the whole body of any other response."""
+        if text.startswith(b"data:"):
+            self.has_events = True
         if _DONE.match(text):
             self.is_done = True
         if not _WORTH_PARSING.search(text):
@@ -72,8 +78,10 @@ async def read_response(response: httpx2.Response) -> AsyncIterator[bytes]:
     # The SDKs read a stream whenever they have asked for one, so a gateway's content type decides nothing.
     is_stream = response.is_success and _asks_for_stream(response.request)
     unfinished = b""
+    first_chunk = b""
     async for chunk in response.aiter_bytes():
         raw.silence.note_data()
+        first_chunk = first_chunk or chunk
         unfinished += chunk
         if is_stream:
             *lines, unfinished = unfinished.split(b"\n")
@@ -81,6 +89,9 @@ async def read_response(response: httpx2.Response) -> AsyncIterator[bytes]:
                 raw.add_event(line)
         yield chunk
     raw.add_event(unfinished)
+    # A wrong URL can answer with a web page. The SDK reports that as invalid, which has the better hint.
+    if _DOCUMENT.match(first_chunk) and not raw.has_events:
+        return
     # An OpenAI-compatible server may mark the end with only a finish reason, or with only `[DONE]`.
     has_ended = raw.is_done or raw.finish_reasons
     if is_stream and response.url.path.endswith("/chat/completions") and not has_ended:
