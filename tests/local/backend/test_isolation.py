@@ -108,6 +108,21 @@ def test_relay_of_a_command_needs_its_token() -> None:
 
 
 @pytest.mark.process
+def test_relay_of_a_command_passes_on_a_change_of_its_tools_once() -> None:
+    script = """read -r line; echo '{"id": 1, "result": {}}'; read -r line
+        read -r line; echo '{"method": "notifications/tools/list_changed"}'; echo '{"id": 2, "result": {}}'
+        read -r line; echo '{"id": 3, "result": {}}'; while read -r line; do :; done"""
+    with (
+        serve_command("tools", ["/bin/sh", "-c", script], dict) as endpoint,
+        httpx.Client(trust_env=False, headers=endpoint.headers) as http,
+    ):
+        greeting = http.post(endpoint.url, json={"id": 1, "method": "initialize"})
+        http.headers["mcp-session-id"] = greeting.headers["mcp-session-id"]
+        answers = [http.post(endpoint.url, json={"id": number, "method": "tools/call"}) for number in (2, 3)]
+    assert ["list_changed" in answer.text for answer in answers] == [True, False]
+
+
+@pytest.mark.process
 def test_error_of_a_command_has_no_credential() -> None:
     command = ["/bin/sh", "-c", 'echo "error: $KEY" >&2']
     with (
