@@ -9,8 +9,8 @@ from __future__ import annotations
 import json
 import sqlite3
 import ssl
-from collections.abc import Callable, Mapping
-from contextlib import ExitStack, closing
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import ExitStack, closing, contextmanager
 from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
@@ -138,6 +138,24 @@ class Server:
         self.users = {subject: connect(user) for subject, user in self.authentication.users.items()}
         self.strangers = {label: connect(wrong) for label, wrong in self.authentication.strangers.items()}
         self.owner_subject, self.owner = next(iter(self.users.items()))
+
+    @property
+    def address(self) -> str:
+        return self._running.address
+
+    @contextmanager
+    def use_policy(self, *rules: dict[str, Any], **spec: Any) -> Iterator[None]:
+        """Replace the server's policy for the duration of a block. A rule is for `NAMESPACE` by default."""
+        path = self.authentication.settings["policy"]
+        original = path.read_text()
+        spec["rules"] = [{"namespaces": [NAMESPACE], **rule} for rule in rules]
+        replace_file(path, json.dumps({**json.loads(original), "spec": spec}))
+        self._running.reload()
+        try:
+            yield
+        finally:
+            replace_file(path, original)
+            self._running.reload()
 
     def read_audit(self) -> list[Any]:
         """Return the audit records of the requests that have ended since the last call."""

@@ -73,24 +73,34 @@ class Needs(Enum):
     RUNNING_TASK = auto()
 
 
+class Limited(Enum):
+    """When a method is refused to a caller whose rule lists only other `agents`."""
+
+    NEVER = auto()
+    AT_AGENT = auto()
+    ALWAYS = auto()
+
+
 @dataclass(frozen=True, slots=True)
 class Rule:
     """The verb that a method requires, and whom it answers.
 
-    `at_agent` replaces `who` if the address is the agent's instead of the instance's.
+    `at_agent` replaces `who` if the address is the agent's instead of the instance's. `limited` says
+    when a rule's `agents` apply to the method.
     """
 
     verb: Verb | None
     who: Who
     needs: Needs = Needs.SHARED_INSTANCE
     at_agent: Who | None = None
+    limited: Limited = Limited.NEVER
 
     def choose_who(self, route: Route) -> Who:
         return self.at_agent if route.at_agent and self.at_agent else self.who
 
 
 RULES = {
-    "AgentInstanceService/CreateAgentInstance": Rule(Verb.CREATE, USERS),
+    "AgentInstanceService/CreateAgentInstance": Rule(Verb.CREATE, USERS, limited=Limited.ALWAYS),
     "AgentInstanceService/GetAgentInstance": Rule(Verb.GET, OPERATORS),
     "AgentInstanceService/ListAgentInstances": Rule(Verb.LIST, USERS),
     "AgentInstanceService/SuspendAgentInstance": Rule(Verb.UPDATE, OPERATORS, Needs.NEW_INSTANCE),
@@ -100,17 +110,17 @@ RULES = {
     "CheckpointService/GetCheckpoint": Rule(Verb.GET, OPERATORS),
     "CheckpointService/ListCheckpoints": Rule(Verb.LIST, ONLY_OWNER),
     "CheckpointService/DeleteCheckpoint": Rule(Verb.DELETE, OPERATORS, Needs.NEW_CHECKPOINT),
-    "CheckpointService/ForkAgentInstance": Rule(Verb.CREATE, ONLY_OWNER),
-    "RevisionService/ListRevisions": Rule(Verb.LIST, USERS),
+    "CheckpointService/ForkAgentInstance": Rule(Verb.CREATE, ONLY_OWNER, limited=Limited.ALWAYS),
+    "RevisionService/ListRevisions": Rule(Verb.LIST, USERS, limited=Limited.ALWAYS),
     "RevisionService/ListNamespaces": Rule(None, USERS),  # It leaves out what the caller may not list.
     "RevisionService/UpdateInstance": Rule(Verb.UPDATE, OPERATORS),
-    "A2AService/SendMessage": Rule(Verb.UPDATE, ONLY_OWNER),
-    "A2AService/SendStreamingMessage": Rule(Verb.UPDATE, ONLY_OWNER),
+    "A2AService/SendMessage": Rule(Verb.UPDATE, ONLY_OWNER, limited=Limited.ALWAYS),
+    "A2AService/SendStreamingMessage": Rule(Verb.UPDATE, ONLY_OWNER, limited=Limited.ALWAYS),
     "A2AService/GetTask": Rule(Verb.GET, ONLY_OWNER),
     "A2AService/SubscribeToTask": Rule(Verb.GET, ONLY_OWNER),
     "A2AService/ListTasks": Rule(Verb.GET, OPERATORS, at_agent=USERS),
     "A2AService/CancelTask": Rule(Verb.UPDATE, OPERATORS, Needs.RUNNING_TASK, at_agent=ONLY_OWNER),
-    "A2AService/GetExtendedAgentCard": Rule(Verb.GET, ONLY_OWNER, at_agent=USERS),
+    "A2AService/GetExtendedAgentCard": Rule(Verb.GET, ONLY_OWNER, at_agent=USERS, limited=Limited.AT_AGENT),
     "A2AService/CreateTaskPushNotificationConfig": Rule(None, NO_PUSH),
     "A2AService/GetTaskPushNotificationConfig": Rule(None, NO_PUSH),
     "A2AService/ListTaskPushNotificationConfigs": Rule(None, NO_PUSH),
@@ -261,6 +271,28 @@ def test_method_needs_its_verb_in_its_namespace(scene: Scene, name: str) -> None
         if verb is not Verb.LIST:
             named = set(record["target"].split("/"))
             assert named & {AGENT, scene.shared.instance, scene.shared.checkpoint}, route
+
+
+@pytest.mark.parametrize("name", [name for name, rule in RULES.items() if rule.verb])
+@pytest.mark.parametrize("allowed", [AGENT, "incident-coordinator"])
+def test_rule_with_agents_limits_only_what_starts_describes_or_talks_to_one(
+    scene: Scene, name: str, allowed: str
+) -> None:
+    rule = RULES[name]
+    server = scene.server
+    for route in list_routes(scene.methods[name]):
+        target = scene.prepare(rule.needs)
+        is_limited = rule.limited is Limited.ALWAYS or (rule.limited is Limited.AT_AGENT and route.at_agent)
+        with server.use_policy({"subjects": [OWNER], "agents": [allowed], "verbs": ["*"]}):
+            if allowed == AGENT or not is_limited:
+                assert server.owner.call(route, target).outcome == "OK", route
+                continue
+            server.read_audit()
+            reply = scene.try_in_vain(server.owner, route, target)
+            (record,) = server.read_audit()
+        assert reply.outcome == "NOT_ALLOWED", route
+        assert f"`{rule.verb}` permission for the agent `{NAMESPACE}/{AGENT}`" in reply.text, route
+        assert (record["call"], record["status"]) == (name, "PERMISSION_DENIED"), route
 
 
 OWNED = [name for name, rule in RULES.items() if rule.who.other_user == "NOT_FOUND"]

@@ -101,6 +101,10 @@ def test_default_policy_denies_only_all_creators(verb: Verb) -> None:
         ("  a: b", 4),
         ("- {subjects: [a], namespaces: [b], verbs: []}", 5),
         ("- {groups: [' a'], namespaces: [b], verbs: [get]}", 5),
+        ("- {subjects: [a], namespaces: [b], verbs: [get], agents: []}", 5),
+        ("- {subjects: [a], namespaces: [b], verbs: [get], agents: null}", 5),
+        ("- {subjects: [a], namespaces: [b], verbs: [get], agents: [help*]}", 5),
+        ("- {subjects: [a], namespaces: [b], verbs: [all-creators], agents: [c]}", 5),
     ],
 )
 def test_invalid_policy_reports_line(rule: str, line: int, snapshot: SnapshotAssertion) -> None:
