@@ -69,6 +69,7 @@ def format_instances(
     If a terminal is too narrow, IDs are shortened to their last characters, which every command accepts.
     """
     is_shown = {"NAMESPACE": namespaces, "CREATOR": creators, "NOTE": bool(notes)}
+    is_shown["END-USER"] = creators and any(instance.end_user for instance in instances)
     columns = (
         "NAMESPACE",
         "ID",
@@ -78,6 +79,7 @@ def format_instances(
         "STATE",
         "ACTIVITY",
         "CREATOR",
+        "END-USER",
         "AGE",
         "NOTE",
     )
@@ -93,6 +95,7 @@ def format_instances(
             "STATE": _state_cell(instance),
             "ACTIVITY": _ACTIVITIES.get(instance.activity, Cell("-", "dim")),
             "CREATOR": Cell(instance.creator),
+            "END-USER": Cell(instance.end_user or "-"),
             "AGE": Cell(format_age(instance.created_at, now)),
             "NOTE": Cell((notes or {}).get(instance.id, ""), "yellow"),
         }
@@ -105,7 +108,7 @@ def format_instances(
         for row in rows:
             row[position] = Cell(row[position].text[-_SHORT_ID_LENGTH:])
         excess = measure_table(headers, rows, without=optional) - screen.width
-        shorten_columns(headers, rows, ("NAMESPACE", "AGENT", "CREATOR"), excess)
+        shorten_columns(headers, rows, ("NAMESPACE", "AGENT", "CREATOR", "END-USER"), excess)
     return format_table(headers, rows, screen, optional)
 
 
@@ -124,6 +127,7 @@ def format_instance(instance: api.AgentInstance, now: datetime, screen: Screen) 
             ("state", _state_cell(instance)),
             ("failure", Cell(failure, "red")),
             ("creator", Cell(instance.creator)),
+            ("end user", Cell(instance.end_user)),
             ("revision", Cell(instance.prepared_revision)),
             ("note", Cell("this revision was withdrawn" if instance.withdrawn else "", "yellow")),
             ("address", Cell(instance.a2a_authority)),
@@ -198,20 +202,24 @@ def format_checkpoints(checkpoints: Sequence[Checkpoint], now: datetime, screen:
 
 def format_all_checkpoints(checkpoints: Sequence[Checkpoint], now: datetime, screen: Screen) -> str:
     """Format a table of checkpoints for an operator, with their owners and the revisions that they pin."""
-    rows = [
-        [
+    has_end_users = any(checkpoint.end_user for checkpoint in checkpoints)
+    rows = []
+    for checkpoint in checkpoints:
+        row = [
             Cell(_format_id(checkpoint.id, screen)),
             Cell(checkpoint.namespace),
             Cell(checkpoint.agent_template.name),
             Cell(shorten_revision(checkpoint.prepared_revision), "dim"),
             Cell(checkpoint.creator),
-            Cell(format_age(checkpoint.created_at, now)),
-            Cell("withdrawn" if checkpoint.withdrawn else "", "yellow"),
         ]
-        for checkpoint in checkpoints
-    ]
+        if has_end_users:
+            row.append(Cell(checkpoint.end_user or "-"))
+        row.append(Cell(format_age(checkpoint.created_at, now)))
+        row.append(Cell("withdrawn" if checkpoint.withdrawn else "", "yellow"))
+        rows.append(row)
+    owner_headers = ["CREATOR", "END-USER"] if has_end_users else ["CREATOR"]
     return format_table(
-        ["ID", "NAMESPACE", "AGENT", "REVISION", "CREATOR", "AGE", *_note_header(checkpoints)],
+        ["ID", "NAMESPACE", "AGENT", "REVISION", *owner_headers, "AGE", *_note_header(checkpoints)],
         rows,
         screen,
         ("AGE",),

@@ -13,6 +13,7 @@ from typing import Final
 from sqlalchemy import Connection, RowMapping, bindparam, insert, select, update
 
 from kagent_apply.model.instance import Instance, LifecycleStatus, admits_messages
+from kagent_apply.model.owner import Owner
 from kagent_apply.model.task import Conflict, Event, MessageName, NewTask, Status, StoredMessage, StoredTask
 from kagent_apply.store.history import list_inherited
 from kagent_apply.store.interface import LeaseRequest
@@ -170,7 +171,7 @@ def _insert_task(
         "instance": new.instance,
         "path": new.path,
         "parent": new.parent,
-        "caller": row["creator"],
+        "caller": Owner.from_creator(row["creator"]).subject,
         "revision": row["revision"],
         "timeout": new.timeout,
         "holder": lease.holder,

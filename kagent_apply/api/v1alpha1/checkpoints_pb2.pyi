@@ -26,7 +26,7 @@ CHECKPOINT_STATE_FAILED: CheckpointState
 CHECKPOINT_STATE_DELETING: CheckpointState
 
 class Checkpoint(_message.Message):
-    __slots__ = ("id", "namespace", "agent_instance_id", "head_task_id", "history_sequence", "state", "created_at", "failure", "creator", "harness", "agent_template", "prepared_revision", "withdrawn")
+    __slots__ = ("id", "namespace", "agent_instance_id", "head_task_id", "history_sequence", "state", "created_at", "failure", "creator", "harness", "agent_template", "prepared_revision", "withdrawn", "end_user")
     ID_FIELD_NUMBER: _ClassVar[int]
     NAMESPACE_FIELD_NUMBER: _ClassVar[int]
     AGENT_INSTANCE_ID_FIELD_NUMBER: _ClassVar[int]
@@ -40,6 +40,7 @@ class Checkpoint(_message.Message):
     AGENT_TEMPLATE_FIELD_NUMBER: _ClassVar[int]
     PREPARED_REVISION_FIELD_NUMBER: _ClassVar[int]
     WITHDRAWN_FIELD_NUMBER: _ClassVar[int]
+    END_USER_FIELD_NUMBER: _ClassVar[int]
     id: str
     namespace: str
     agent_instance_id: str
@@ -53,7 +54,8 @@ class Checkpoint(_message.Message):
     agent_template: _common_pb2.ResourceReference
     prepared_revision: str
     withdrawn: bool
-    def __init__(self, id: _Optional[str] = ..., namespace: _Optional[str] = ..., agent_instance_id: _Optional[str] = ..., head_task_id: _Optional[str] = ..., history_sequence: _Optional[int] = ..., state: _Optional[_Union[CheckpointState, str]] = ..., created_at: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., failure: _Optional[_Union[_agent_instances_pb2.Failure, _Mapping]] = ..., creator: _Optional[str] = ..., harness: _Optional[_Union[_common_pb2.ResourceReference, _Mapping]] = ..., agent_template: _Optional[_Union[_common_pb2.ResourceReference, _Mapping]] = ..., prepared_revision: _Optional[str] = ..., withdrawn: _Optional[bool] = ...) -> None: ...
+    end_user: str
+    def __init__(self, id: _Optional[str] = ..., namespace: _Optional[str] = ..., agent_instance_id: _Optional[str] = ..., head_task_id: _Optional[str] = ..., history_sequence: _Optional[int] = ..., state: _Optional[_Union[CheckpointState, str]] = ..., created_at: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., failure: _Optional[_Union[_agent_instances_pb2.Failure, _Mapping]] = ..., creator: _Optional[str] = ..., harness: _Optional[_Union[_common_pb2.ResourceReference, _Mapping]] = ..., agent_template: _Optional[_Union[_common_pb2.ResourceReference, _Mapping]] = ..., prepared_revision: _Optional[str] = ..., withdrawn: _Optional[bool] = ..., end_user: _Optional[str] = ...) -> None: ...
 
 class CreateCheckpointRequest(_message.Message):
     __slots__ = ("namespace", "agent_instance_id", "request_id")

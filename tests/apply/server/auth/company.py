@@ -17,6 +17,7 @@ from unittest.mock import patch
 from a2a.types.a2a_pb2 import Task
 
 from kagent_apply import Client, Settings, serve
+from kagent_apply.api.end_users import END_USER_HEADER
 from kagent_runtime.engine import ApprovalRequiredError, EchoEngine, Turn
 from kagent_runtime.protocol.approvals import ToolCall
 from tests.apply.cli.calling import call
@@ -98,16 +99,27 @@ class Company:
         self.server.reload()
 
     def client(self, who: str) -> Client:
-        return self._stack.enter_context(Client(self.server.address, token=_token(who)))
+        subject, _, end_user = who.partition("+")
+        client = Client(self.server.address, token=_token(subject), end_user=end_user or None)
+        return self._stack.enter_context(client)
 
     def caller(self, who: str, binding: str, name: str, headers: dict[str, str] | None = None) -> Caller:
         """Return an A2A client for an agent's name or an instance's ID."""
-        own = {"authorization": f"Bearer {_token(who)}"}
+        subject, _, end_user = who.partition("+")
+        own = {"authorization": f"Bearer {_token(subject)}"}
+        if end_user:
+            own[END_USER_HEADER] = end_user
         return Caller(self.server, binding, f"{NAMESPACE}/{name}", own | (headers or {}))
 
+    def flags(self, who: str) -> list[str]:
+        """Return the options with which a command acts as `who`."""
+        subject, _, end_user = who.partition("+")
+        token_file = replace_file(self.directory / f"{subject}.token", _token(subject))
+        flags = ["--server", self.server.address, "--token-file", str(token_file)]
+        return [*flags, "--end-user", end_user] if end_user else flags
+
     def cli(self, who: str, *arguments: str, stdin: bytes = b"") -> Run:
-        token_file = replace_file(self.directory / "cli.token", _token(who))
-        return call(*arguments, "--server", self.server.address, "--token-file", str(token_file), stdin=stdin)
+        return call(*arguments, *self.flags(who), stdin=stdin)
 
     def start(self, who: str, text: str = "Hello") -> Task:
         """Start a conversation, and return its first task."""

@@ -10,7 +10,7 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any, NamedTuple
 from uuid import uuid4
 
@@ -21,6 +21,7 @@ from google.protobuf.descriptor import MethodDescriptor
 from google.protobuf.json_format import MessageToDict, ParseDict
 from google.protobuf.message_factory import GetMessageClass
 
+from kagent_apply.api.end_users import END_USER_HEADER
 from kagent_apply.server import a2a_v03
 from kagent_apply.server.a2a import A2A
 from kagent_apply.server.errors import REASON_HEADER
@@ -90,6 +91,9 @@ class Connection:
     channel: grpc.Channel
     http: httpx.Client
     headers: Mapping[str, str]
+
+    def acting_for(self, end_user: str) -> Connection:
+        return replace(self, headers={**self.headers, END_USER_HEADER: end_user})
 
     def call(self, route: Route, target: Target, **changes: Any) -> Reply:
         """Aim a request at `target`. `changes` sets further fields of the request."""

@@ -137,8 +137,9 @@ _ENDLESS_TEXT = f"{PRIVATE_TEXT}, and never finish"
 class Scene:
     """A server, its methods by name, and an instance of the owner's with one task and one checkpoint."""
 
-    def __init__(self, server: Server) -> None:
+    def __init__(self, server: Server, owner: Connection | None = None) -> None:
         self.server = server
+        self.owner = owner or server.owner
         self.methods: dict[str, MethodDescriptor] = {}
         for name in ProtoReflectionDescriptorDatabase(server.owner.channel).get_services():
             service = descriptor_pool.Default().FindServiceByName(name)
@@ -159,7 +160,7 @@ class Scene:
 
     def do(self, name: str, target: Target, **changes: Any) -> Any:
         """Call a method as the owner, and return its response."""
-        reply = self.call(self.server.owner_subject, name, target, **changes)
+        reply = self.owner.call(Route(self.methods[name]), target, **changes)
         assert reply.outcome == "OK", reply
         return json.loads(reply.text)
 
@@ -295,6 +296,58 @@ def test_rule_with_agents_limits_only_what_starts_describes_or_talks_to_one(
         assert (record["call"], record["status"]) == (name, "PERMISSION_DENIED"), route
 
 
+_END_USER = "maria"
+_APPLICATIONS = {"subjects": [OWNER, OTHER], "endUsers": ["*"], "verbs": ["*"]}
+
+
+@pytest.fixture(scope="module")
+def end_users_scene(open_scene: OpenScene) -> Scene:
+    """A scene in which the owner is an end user of the application `OWNER`. It needs `_APPLICATIONS`."""
+    server = open_scene("tokens").server
+    with server.use_policy(_APPLICATIONS):
+        return Scene(server, server.owner.acting_for(_END_USER))
+
+
+@pytest.mark.parametrize("name", [name for name, rule in RULES.items() if rule.verb])
+def test_end_user_is_an_owner_apart_from_the_application_and_its_other_users(
+    end_users_scene: Scene, name: str
+) -> None:
+    scene = end_users_scene
+    server = scene.server
+    rule = RULES[name]
+    others = [server.owner.acting_for("Maria"), server.users[OTHER].acting_for(_END_USER), server.owner]
+    with server.use_policy(_APPLICATIONS, {"subjects": [OWNER], "verbs": ["*"]}):
+        for route in list_routes(scene.methods[name]):
+            target = scene.prepare(rule.needs)
+            for other in others:
+                reply = other.call(route, target)
+                assert reply.outcome == rule.choose_who(route).other_user, (route, other.headers)
+                for secret in PRIVATE_TEXT, target.instance, target.task, target.checkpoint:
+                    assert not secret or secret not in reply.text, (route, other.headers)
+
+            server.read_audit()
+            assert scene.owner.call(route, target).outcome == "OK", route
+            (record,) = server.read_audit()
+            assert (record["subject"], record["endUser"]) == (OWNER, _END_USER), route
+
+
+@pytest.mark.parametrize("name", [name for name, rule in RULES.items() if rule.verb])
+def test_forgotten_unexpected_or_invalid_end_user_is_refused(end_users_scene: Scene, name: str) -> None:
+    scene = end_users_scene
+    server = scene.server
+    application = {"subjects": [OWNER], "endUsers": [_END_USER], "verbs": ["*"]}
+    attempts = [
+        (server.owner, "NOT_ALLOWED"),
+        (server.owner.acting_for("unlisted"), "NOT_ALLOWED"),
+        (server.users[OTHER].acting_for(_END_USER), "NOT_ALLOWED"),
+        (server.owner.acting_for(""), "INVALID_REQUEST"),
+    ]
+    with server.use_policy(application, {"subjects": ["*"], "verbs": ["*"]}):
+        for route in list_routes(scene.methods[name]):
+            for client, outcome in attempts:
+                assert scene.try_in_vain(client, route, scene.shared).outcome == outcome, route
+
+
 OWNED = [name for name, rule in RULES.items() if rule.who.other_user == "NOT_FOUND"]
 
 
@@ -325,6 +378,21 @@ def test_operator_reaches_only_what_the_rule_allows_and_reads_no_conversation(
         assert PRIVATE_TEXT not in reply.text, route
         (record,) = scene.server.read_audit()
         assert (record["subject"], record["owner"]) == (OPERATOR, OWNER), route
+
+
+@pytest.mark.parametrize("name", OWNED)
+def test_operator_reaches_as_much_of_an_end_user_as_of_a_subject(end_users_scene: Scene, name: str) -> None:
+    scene = end_users_scene
+    rule = RULES[name]
+    with scene.server.use_policy(_APPLICATIONS, {"subjects": [OPERATOR], "verbs": ["*", "all-creators"]}):
+        for route in scene.list_grpc_routes(name):
+            target = scene.prepare(rule.needs)
+            reply = scene.server.users[OPERATOR].call(route, target, include_artifacts=True)
+            assert reply.outcome == rule.choose_who(route).operator, route
+            assert PRIVATE_TEXT not in reply.text, route
+            if rule.choose_who(route) == OPERATORS:
+                record = scene.server.read_audit()[-1]
+                assert (record["owner"], record["ownerEndUser"]) == (OWNER, _END_USER), route
 
 
 def test_dry_run_reaches_no_instance_of_another_user(scene: Scene) -> None:

@@ -79,6 +79,41 @@ def test_rule_matching(caller: Caller, verb: str, namespace: str, allowed: bool)
     assert parse_policy("policy", (HEAD + RULES).encode()).allows(caller, Verb(verb), namespace) is allowed
 
 
+APPLICATIONS = """\
+  - {subjects: [portal, bot], groups: [apps], endUsers: ["*"], namespaces: [billing], verbs: [get]}
+  - {subjects: ["*"], groups: [support], namespaces: ["*"], verbs: ["*"]}
+  - {subjects: [bot], namespaces: [billing], verbs: [list]}
+"""
+
+
+@pytest.mark.parametrize(
+    ("caller", "verb", "namespace", "allowed"),
+    [
+        (Caller("portal", end_user="maria"), "get", "billing", True),
+        (Caller("portal", end_user="maria"), "list", "billing", False),
+        (Caller("portal", end_user="maria"), "get", "shop", False),
+        (Caller("portal", ("support",)), "get", "billing", False),
+        (Caller("portal", ("support",)), "create", "billing", False),
+        (Caller("portal"), "get", "shop", True),
+        (Caller("kiosk", ("apps",)), "get", "billing", False),
+        (Caller("*", ("apps",)), "get", "billing", False),
+        (Caller("bot"), "list", "billing", True),
+        (Caller("bot"), "get", "billing", False),
+        (Caller("rep", ("support",)), "get", "billing", True),
+        (Caller("rep", ("support",), end_user="maria"), "get", "billing", False),
+    ],
+)
+def test_application_without_an_end_user_gets_only_the_rules_that_name_it(
+    caller: Caller, verb: str, namespace: str, allowed: bool
+) -> None:
+    policy = parse_policy("policy", (HEAD + APPLICATIONS).encode())
+    assert policy.allows(caller, Verb(verb), namespace) is allowed
+
+
+def test_default_policy_accepts_no_end_user() -> None:
+    assert not default_policy().allows(Caller("portal", end_user="maria"), Verb.GET, "billing")
+
+
 @pytest.mark.parametrize("verb", list(Verb))
 def test_default_policy_denies_only_all_creators(verb: Verb) -> None:
     assert default_policy().allows(Caller("anybody"), verb, "anywhere") is (verb is not Verb.ALL_CREATORS)
@@ -105,6 +140,9 @@ def test_default_policy_denies_only_all_creators(verb: Verb) -> None:
         ("- {subjects: [a], namespaces: [b], verbs: [get], agents: null}", 5),
         ("- {subjects: [a], namespaces: [b], verbs: [get], agents: [help*]}", 5),
         ("- {subjects: [a], namespaces: [b], verbs: [all-creators], agents: [c]}", 5),
+        ("- {subjects: [a], namespaces: [b], verbs: [get], endUsers: []}", 5),
+        ("- {subjects: [a], namespaces: [b], verbs: [get], endUsers: null}", 5),
+        ("- {subjects: [a], namespaces: [b], verbs: [get], endUsers: [a b]}", 5),
     ],
 )
 def test_invalid_policy_reports_line(rule: str, line: int, snapshot: SnapshotAssertion) -> None:
