@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Sequence, Set
 
 from kagent_apply.backends.backend import Diagnoses, Diagnosis
 from kagent_apply.server.auth.authn import parse_tokens
@@ -13,8 +13,8 @@ from kagent_apply.server.auth.policy import ANY, AccessPolicy, parse_policy
 from kagent_apply.settings.model import Settings
 
 
-def check_policy(settings: Settings) -> Diagnoses:
-    """Yield the findings about the file in `--policy`, if there is one."""
+def check_policy(settings: Settings, served_namespaces: Set[str]) -> Diagnoses:
+    """Yield the findings about the file in `--policy`, if any. `served_namespaces` are those with agents."""
     if not settings.policy:
         return
     try:
@@ -29,6 +29,20 @@ def check_policy(settings: Settings) -> Diagnoses:
             f"`{subject}` acts for end users, but a rule without `endUsers` names it too, so its users"
             " share their conversations whenever it omits the header",
             "remove the subject from that rule, and give the application's own work another subject",
+        )
+    yield from _check_requirements(policy.current(), served_namespaces)
+
+
+def _check_requirements(policy: AccessPolicy, served_namespaces: Set[str]) -> Diagnoses:
+    """Report each namespace in `requireApprover` that has no agent. A mistyped one protects nothing."""
+    required: set[str] = set()
+    for requirement in policy.requirements:
+        required |= requirement.namespaces - {ANY}
+    for namespace in sorted(required - served_namespaces):
+        yield Diagnosis(
+            "failed",
+            f"`requireApprover` names the namespace `{namespace}`, in which no agent was found",
+            "check its spelling in the `--policy` file",
         )
 
 

@@ -1,6 +1,6 @@
 """A server for the tests of `agents`, `endUsers` and `requireApprover`, with tokens, OIDC and an audit log.
 
-Its agents ask for approval of each tool that a message names after the word `call`, as in `call refund`.
+Its agents ask for approval of each tool that a message or a denial names, as in `call refund`.
 `call gdpr/erase` stands for a call of the Shared sub-agent `gdpr`. They never answer the message `hold`.
 """
 
@@ -80,19 +80,19 @@ class Company:
         self._audit = stack.enter_context((directory / "audit").open())
 
     async def _run(self, turn: Turn) -> None:
-        if turn.decisions:
-            self.ran += [decision.call.name for decision in turn.decisions if decision.approved]
-            turn.write(" ".join(f"{each.call.name}={each.approved}{each.reason}" for each in turn.decisions))
-            return
         if turn.text == "hold":
             await asyncio.Event().wait()
+        self.ran += [decision.call.name for decision in turn.decisions if decision.approved]
+        text = turn.text
+        if turn.decisions:
+            text = " ".join(f"{each.call.name}={each.approved}{each.reason}" for each in turn.decisions)
         calls = []
-        for word in turn.text.partition("call ")[2].split():
+        for word in text.partition("call ")[2].split():
             sub_agent, _, tool = word.rpartition("/")
             calls.append(ToolCall(word, tool, ARGUMENTS, sub_agent, server="orders"))
         if calls:
             raise ApprovalRequiredError(calls)
-        turn.write(turn.text)
+        turn.write(text)
 
     def set_policy(self, *rules: dict[str, list[str]], **spec: Any) -> None:
         write_access_file(self.directory / "policy", kind="AccessPolicy", spec={"rules": rules, **spec})

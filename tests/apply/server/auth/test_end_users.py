@@ -149,5 +149,5 @@ def test_doctor_reports_an_application_that_may_omit_the_header(
     company: Company, application: dict[str, list[str]], other: dict[str, list[str]], is_reported: bool
 ) -> None:
     company.set_policy(rule("*", endUsers=["*"], **application), rule("*", **other))
-    findings = list(check_policy(company.settings))
+    findings = list(check_policy(company.settings, {NAMESPACE}))
     assert ["`portal`" in finding.message for finding in findings] == ([True] if is_reported else [])

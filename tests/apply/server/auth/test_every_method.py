@@ -24,7 +24,9 @@ from grpc_reflection.v1alpha.proto_reflection_descriptor_database import ProtoRe
 
 from kagent_apply.server.a2a import A2A
 from kagent_apply.server.auth.model import Verb
-from kagent_runtime.engine import EchoEngine, Turn
+from kagent_apply.server.auth.policy import WILDCARD_VERBS
+from kagent_runtime.engine import ApprovalRequiredError, EchoEngine, Turn
+from kagent_runtime.protocol.approvals import ToolCall
 from tests.apply.cli.real_server import commit
 from tests.apply.revisions.harness import NAMESPACE
 from tests.apply.server.a2a_calls import message
@@ -60,6 +62,7 @@ USERS = Who("UNAUTHENTICATED", "OK", "OK", "OK")
 OPERATORS = Who("UNAUTHENTICATED", "NOT_FOUND", "OK", "OK")
 ONLY_OWNER = Who("UNAUTHENTICATED", "NOT_FOUND", "NOT_FOUND", "OK")
 NO_PUSH = Who("UNAUTHENTICATED", "PUSH_NOT_SUPPORTED", "PUSH_NOT_SUPPORTED", "PUSH_NOT_SUPPORTED")
+APPROVERS = Who("UNAUTHENTICATED", "NOT_ALLOWED", "NOT_ALLOWED", "NOT_ALLOWED")
 NOT_SERVED = Who("CALL_NOT_SERVED", "CALL_NOT_SERVED", "CALL_NOT_SERVED", "CALL_NOT_SERVED")
 
 
@@ -114,6 +117,9 @@ RULES = {
     "RevisionService/ListRevisions": Rule(Verb.LIST, USERS, limited=Limited.ALWAYS),
     "RevisionService/ListNamespaces": Rule(None, USERS),  # It leaves out what the caller may not list.
     "RevisionService/UpdateInstance": Rule(Verb.UPDATE, OPERATORS),
+    # Neither `*` nor `all-creators` grants this verb. `test_approvers.py` tests those who have it.
+    "ApprovalService/ListApprovals": Rule(Verb.APPROVE, APPROVERS),
+    "ApprovalService/DecideApproval": Rule(Verb.APPROVE, APPROVERS),
     "A2AService/SendMessage": Rule(Verb.UPDATE, ONLY_OWNER, limited=Limited.ALWAYS),
     "A2AService/SendStreamingMessage": Rule(Verb.UPDATE, ONLY_OWNER, limited=Limited.ALWAYS),
     "A2AService/GetTask": Rule(Verb.GET, ONLY_OWNER),
@@ -132,6 +138,7 @@ RULES = {
 }
 
 _ENDLESS_TEXT = f"{PRIVATE_TEXT}, and never finish"
+_REFUND_TEXT = f"{PRIVATE_TEXT}, and ask for approval"
 
 
 class Scene:
@@ -200,6 +207,8 @@ def open_scene(tmp_path_factory: pytest.TempPathFactory) -> Iterator[OpenScene]:
     repository = commit(tmp_path_factory.mktemp("repository"), EXAMPLE)
 
     async def echo(_engine: EchoEngine, turn: Turn) -> None:
+        if turn.text == _REFUND_TEXT:
+            raise ApprovalRequiredError([ToolCall("1", "refund", {})])
         turn.write(turn.text)
         if turn.text == _ENDLESS_TEXT:
             await asyncio.Event().wait()
@@ -269,13 +278,16 @@ def test_method_needs_its_verb_in_its_namespace(scene: Scene, name: str) -> None
             verb,
             NAMESPACE,
         )
-        if verb is not Verb.LIST:
+        if verb is not Verb.LIST and name != "ApprovalService/ListApprovals":
             named = set(record["target"].split("/"))
             assert named & {AGENT, scene.shared.instance, scene.shared.checkpoint}, route
 
 
-@pytest.mark.parametrize("name", [name for name, rule in RULES.items() if rule.verb])
-@pytest.mark.parametrize("allowed", [AGENT, "incident-coordinator"])
+FOR_CREATORS = [name for name, rule in RULES.items() if rule.verb in WILDCARD_VERBS]
+
+
+@pytest.mark.parametrize("name", FOR_CREATORS)
+@pytest.mark.parametrize("allowed", [pytest.param(AGENT, marks=pytest.mark.long), "incident-coordinator"])
 def test_rule_with_agents_limits_only_what_starts_describes_or_talks_to_one(
     scene: Scene, name: str, allowed: str
 ) -> None:
@@ -308,7 +320,7 @@ def end_users_scene(open_scene: OpenScene) -> Scene:
         return Scene(server, server.owner.acting_for(_END_USER))
 
 
-@pytest.mark.parametrize("name", [name for name, rule in RULES.items() if rule.verb])
+@pytest.mark.parametrize("name", FOR_CREATORS)
 def test_end_user_is_an_owner_apart_from_the_application_and_its_other_users(
     end_users_scene: Scene, name: str
 ) -> None:
@@ -335,17 +347,49 @@ def test_end_user_is_an_owner_apart_from_the_application_and_its_other_users(
 def test_forgotten_unexpected_or_invalid_end_user_is_refused(end_users_scene: Scene, name: str) -> None:
     scene = end_users_scene
     server = scene.server
-    application = {"subjects": [OWNER], "endUsers": [_END_USER], "verbs": ["*"]}
+    application = {"subjects": [OWNER], "endUsers": [_END_USER], "verbs": ["*", "approve"]}
     attempts = [
         (server.owner, "NOT_ALLOWED"),
         (server.owner.acting_for("unlisted"), "NOT_ALLOWED"),
         (server.users[OTHER].acting_for(_END_USER), "NOT_ALLOWED"),
         (server.owner.acting_for(""), "INVALID_REQUEST"),
     ]
-    with server.use_policy(application, {"subjects": ["*"], "verbs": ["*"]}):
+    with server.use_policy(application, {"subjects": ["*"], "verbs": ["*", "approve"]}):
         for route in list_routes(scene.methods[name]):
             for client, outcome in attempts:
                 assert scene.try_in_vain(client, route, scene.shared).outcome == outcome, route
+
+
+_APPROVERS = {"subjects": [OWNER, OTHER], "verbs": ["*", "approve"]}
+_REQUIREMENT = [{"namespaces": [NAMESPACE]}]
+
+
+@pytest.fixture(scope="module")
+def waiting(open_scene: OpenScene) -> Target:
+    """An instance of the owner's with a checkpoint, and then a task that waits for approval."""
+    scene = open_scene("tokens")
+    target = scene.prepare(Needs.NEW_INSTANCE)
+    checkpoint = scene.do("CheckpointService/CreateCheckpoint", target)["checkpoint"]["id"]
+    task = scene.do("A2AService/SendMessage", target, message=message(_REFUND_TEXT))["task"]
+    return replace(target, task=task["id"], checkpoint=checkpoint)
+
+
+@pytest.mark.parametrize("name", [name for name, rule in RULES.items() if "message" in name.lower()])
+def test_creator_approves_by_no_route(scene: Scene, waiting: Target, name: str) -> None:
+    for_context = {"contextId": waiting.instance}
+    with scene.server.use_policy(_APPROVERS, requireApprover=_REQUIREMENT):
+        for route in list_routes(scene.methods[name]):
+            for address in for_context, {"taskId": waiting.task}:
+                reply = scene.try_in_vain(scene.owner, route, waiting, message=message("approve") | address)
+                assert reply.outcome == "APPROVER_REQUIRED", route
+
+
+@pytest.mark.parametrize("name", FOR_CREATORS)
+def test_approver_reaches_no_more_than_another_user(scene: Scene, waiting: Target, name: str) -> None:
+    with scene.server.use_policy(_APPROVERS, requireApprover=_REQUIREMENT):
+        for route in list_routes(scene.methods[name]):
+            reply = scene.try_in_vain(scene.server.users[OTHER], route, waiting)
+            assert reply.outcome == RULES[name].choose_who(route).other_user, route
 
 
 OWNED = [name for name, rule in RULES.items() if rule.who.other_user == "NOT_FOUND"]

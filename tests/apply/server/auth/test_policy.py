@@ -110,13 +110,37 @@ def test_application_without_an_end_user_gets_only_the_rules_that_name_it(
     assert policy.allows(caller, Verb(verb), namespace) is allowed
 
 
+@pytest.mark.parametrize(
+    ("namespace", "tool", "is_needed"),
+    [
+        ("billing", "refund", True),
+        ("billing", "email", False),
+        ("billing", "Email", True),
+        ("billing", "search", True),
+        ("shop", "search", False),
+        ("shop", "refund", True),
+    ],
+)
+def test_call_needs_an_approver_unless_every_matching_entry_excepts_it(
+    namespace: str, tool: str, is_needed: bool
+) -> None:
+    requirements = """\
+  requireApprover:
+  - {namespaces: [billing], exceptTools: [email]}
+  - {namespaces: ["*"], exceptTools: [email, search]}
+"""
+    policy = parse_policy("policy", (HEAD + RULES + requirements).encode())
+    assert policy.needs_approver(namespace, tool) is is_needed
+
+
 def test_default_policy_accepts_no_end_user() -> None:
     assert not default_policy().allows(Caller("portal", end_user="maria"), Verb.GET, "billing")
 
 
 @pytest.mark.parametrize("verb", list(Verb))
-def test_default_policy_denies_only_all_creators(verb: Verb) -> None:
-    assert default_policy().allows(Caller("anybody"), verb, "anywhere") is (verb is not Verb.ALL_CREATORS)
+def test_default_policy_denies_only_the_verbs_for_the_instances_of_others(verb: Verb) -> None:
+    is_for_others = verb in (Verb.ALL_CREATORS, Verb.APPROVE)
+    assert default_policy().allows(Caller("anybody"), verb, "anywhere") is not is_for_others
 
 
 @pytest.mark.parametrize(
@@ -143,6 +167,10 @@ def test_default_policy_denies_only_all_creators(verb: Verb) -> None:
         ("- {subjects: [a], namespaces: [b], verbs: [get], endUsers: []}", 5),
         ("- {subjects: [a], namespaces: [b], verbs: [get], endUsers: null}", 5),
         ("- {subjects: [a], namespaces: [b], verbs: [get], endUsers: [a b]}", 5),
+        ("  []\n  requireApprover:", 6),
+        ("  []\n  requireApprover: [{namespaces: []}]", 6),
+        ("  []\n  requireApprover: [{namespaces: [a], exceptTool: [b]}]", 6),
+        ("  []\n  requireApprover: [{namespaces: [a], exceptTools: ['*']}]", 6),
     ],
 )
 def test_invalid_policy_reports_line(rule: str, line: int, snapshot: SnapshotAssertion) -> None:
@@ -219,5 +247,5 @@ def test_unlisted_verb_is_denied(rules: list[PolicyRule], caller: Caller, verb: 
     assert not AccessPolicy(()).allows(caller, verb, namespace)
 
 
-def test_wildcard_excludes_all_creators() -> None:
-    assert WILDCARD_VERBS | {Verb.ALL_CREATORS} == set(Verb)
+def test_wildcard_excludes_all_creators_and_approve() -> None:
+    assert set(Verb) - WILDCARD_VERBS == {Verb.ALL_CREATORS, Verb.APPROVE}

@@ -1,0 +1,214 @@
+"""The handlers of ApprovalService, with which an approver decides the tool calls of other people.
+
+An approver must not read the conversation, so these RPCs show only the waiting calls, and never an A2A task.
+A decision is stored as an ordinary answer. Every runtime understands it, and the store lets only one of
+several simultaneous answers win. `second_person.py` says who may decide.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import hashlib
+import json
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+from functools import partial
+from typing import Final
+
+from a2a.types.a2a_pb2 import Message, TaskStatus
+
+from kagent_apply.api.gitops.v1alpha1 import approvals_pb2 as api
+from kagent_apply.conversations.errors import invalid_request, nothing_to_approve
+from kagent_apply.conversations.history import MAX_PAGE_BYTES
+from kagent_apply.model.errors import RefusedError, RpcReason, instance_not_found
+from kagent_apply.model.instance import Instance, State
+from kagent_apply.model.owner import Owner
+from kagent_apply.model.requests import (
+    DEFAULT_PAGE_SIZE,
+    decode_page_token,
+    encode_page_token,
+    parse_instance_name,
+    validate_namespace,
+    validate_page,
+    validate_request_id,
+)
+from kagent_apply.server.auth.model import Verb
+from kagent_apply.server.errors import invalid_argument
+from kagent_apply.server.rpc import Dependencies, RpcContext, RpcMethod, require_valid, unary_method
+from kagent_apply.server.second_person import APPROVER_REQUIRED, is_second_person, needs_approver
+from kagent_apply.server.turn_limit import TurnLimiter
+from kagent_runtime.protocol import SENDER_KEY
+from kagent_runtime.protocol.approvals import Decision, ToolCall, answer_message, pending_calls
+
+_REQUEST_ID_USED: Final = partial(
+    RefusedError,
+    RpcReason.REQUEST_ID_USED,
+    "`request_id` was already used for other decisions",
+    "use a new `request_id`",
+)
+_CREATOR_AT_LIMIT: Final = partial(
+    RefusedError,
+    RpcReason.LIMIT_EXCEEDED,
+    "the conversation's creator has too many unfinished tasks (`--max-rpcs-per-caller`)",
+    "the call keeps waiting; retry later",
+    retry_after=1,
+)
+
+
+@dataclass(frozen=True, slots=True)
+class ApprovalHandlers:
+    """Implements the RPCs that list and decide other people's tool calls."""
+
+    dependencies: Dependencies
+    turns: TurnLimiter
+    oidc_prefix: str
+
+    def methods(self) -> tuple[RpcMethod, ...]:
+        """Return each ApprovalService RPC with its handler, for registration with the gRPC listener."""
+        return (
+            unary_method(api.ListApprovalsRequest, self.list),
+            RpcMethod("DecideApproval", api.DecideApprovalRequest, self.decide, waits=False),
+        )
+
+    def list(self, request: api.ListApprovalsRequest, call: RpcContext) -> api.ListApprovalsResponse:
+        """Return a page of the requests that the caller may decide, in one namespace or in all."""
+        violations = [*validate_page(request.page.limit, request.page.page_token)]
+        if request.namespace:
+            violations += validate_namespace(request.namespace)
+        if violations:
+            raise invalid_argument(violations)
+        namespaces = self._choose_namespaces(request.namespace, call)
+
+        limit = request.page.limit or DEFAULT_PAGE_SIZE
+        response = api.ListApprovalsResponse()
+        size = 0
+        for approval in self._find_approvals(namespaces, decode_page_token(request.page.page_token), call):
+            size += approval.ByteSize()
+            if len(response.approvals) == limit or (response.approvals and size > MAX_PAGE_BYTES):
+                response.page.next_page_token = encode_page_token(response.approvals[-1].agent_instance_id)
+                break
+            response.approvals.append(approval)
+        return response
+
+    async def decide(
+        self, request: api.DecideApprovalRequest, call: RpcContext
+    ) -> api.DecideApprovalResponse:
+        """Answer the waiting task of someone else. Repeating the `request_id` changes nothing."""
+        instance = await self._authorize_decision(request, call)
+        answer = _build_answer(request, call.caller.owner)
+        conversations = self.dependencies.conversations
+        answer.task_id = await conversations.answers.find_task(instance, answer)
+        check = partial(self._check_answer, request, instance)
+        with self.turns.open_slot() as slot:
+            # The turn that continues is the creator's, so it counts as if the creator had answered.
+            is_at_limit = await self.turns.take(slot, instance.owner.subject, instance.id) is not None
+            refusal = _CREATOR_AT_LIMIT() if is_at_limit else None
+            try:
+                await conversations.send(instance, answer, refusal=refusal, check_answer=check)
+            except RefusedError as error:
+                # Whether the agent is working on something else is none of the approver's business.
+                if error.reason is RpcReason.TASK_IN_PROGRESS:
+                    raise nothing_to_approve() from None
+                if error.reason is RpcReason.MESSAGE_ID_USED:
+                    raise _REQUEST_ID_USED() from None
+                raise
+        return api.DecideApprovalResponse()
+
+    def _choose_namespaces(self, namespace: str, call: RpcContext) -> Sequence[str]:
+        """Return the requested namespace, or else all in which the caller may approve."""
+        if namespace:
+            call.authorize(Verb.APPROVE, namespace)
+            return [namespace]
+        call.verb = Verb.APPROVE
+        return [
+            name for name in self.dependencies.store.actor_templates() if call.is_allowed(Verb.APPROVE, name)
+        ]
+
+    def _find_approvals(
+        self, namespaces: Sequence[str], after: str, call: RpcContext
+    ) -> Iterator[api.Approval]:
+        """Yield the requests that the caller may decide, from the instances with an ID above `after`."""
+        history = self.dependencies.conversations.history
+        for waiting in history.list_waiting(namespaces, after):
+            instance = waiting.instance
+            agent = instance.agent
+            # Such an instance accepts no answer, so its request would only clog the list.
+            if instance.status.state is not State.READY or instance.withdrawn:
+                continue
+            if not call.is_allowed(Verb.APPROVE, agent.namespace, agent.agent_template):
+                continue
+            if not is_second_person(call.caller.owner, instance.owner, self.oidc_prefix):
+                continue
+            status = history.read_question(waiting)
+            if needs_approver(self.dependencies.authorizer, agent.namespace, pending_calls(status)):
+                yield _approval_message(instance, status)
+
+    async def _authorize_decision(self, request: api.DecideApprovalRequest, call: RpcContext) -> Instance:
+        """Return the instance that a valid request is for, if the caller may decide its calls."""
+        name = require_valid(parse_instance_name(request.namespace, request.agent_instance_id))
+        violations = [*validate_request_id(request.request_id)]
+        if violations:
+            raise invalid_argument(violations)
+        call.request_id = request.request_id
+        call.authorize(Verb.APPROVE, name.namespace, name.id)
+        instance = await asyncio.to_thread(self.dependencies.store.instance, name)
+        if instance is None or instance.status.state is State.DELETED:
+            raise instance_not_found()
+        call.authorize_agent(instance.agent.agent_template)
+        if instance.owner != call.caller.owner:
+            call.owner = instance.creator
+        if not is_second_person(call.caller.owner, instance.owner, self.oidc_prefix):
+            raise APPROVER_REQUIRED()
+        return instance
+
+    def _check_answer(
+        self,
+        request: api.DecideApprovalRequest,
+        instance: Instance,
+        _answer: Message,
+        waiting: Sequence[ToolCall],
+    ) -> None:
+        # Ordinary questions and excepted calls are the creator's alone, so the error does not mention them.
+        if not needs_approver(self.dependencies.authorizer, instance.agent.namespace, waiting):
+            raise nothing_to_approve()
+        decided = sorted(decision.call_id for decision in request.decisions)
+        if decided != sorted(call.id for call in waiting):
+            raise invalid_request(
+                "`decisions` does not match the tool calls that are waiting",
+                "list the approvals again, and decide each call of this instance once",
+            )
+
+
+def _build_answer(request: api.DecideApprovalRequest, approver: Owner) -> Message:
+    """Build the message for an approver's decisions. It uses only the request, so that a retry matches."""
+    decisions = []
+    for decision in request.decisions:
+        call = ToolCall(call_id="", name=decision.call_id, arguments={}, id=decision.call_id)
+        decisions.append(Decision(call, decision.approved, decision.reason))
+    answer = answer_message(decisions)
+    # If two approvers chose the same request ID, the second must not be told that their decision counted.
+    key = json.dumps([approver.creator, request.request_id])
+    answer.message_id = f"approval-{hashlib.sha256(key.encode()).hexdigest()}"
+    answer.metadata[SENDER_KEY] = str(approver)
+    return answer
+
+
+def _approval_message(instance: Instance, status: TaskStatus) -> api.Approval:
+    approval = api.Approval(
+        namespace=instance.agent.namespace,
+        agent_instance_id=instance.id,
+        agent_template=instance.agent.agent_template,
+        revision=instance.revision,
+        creator=instance.owner.subject,
+        end_user=instance.owner.end_user,
+        requested_at=status.timestamp,
+    )
+    for call in pending_calls(status):
+        approval.calls.add(
+            id=call.id,
+            server=call.server,
+            tool=call.name,
+            sub_agent=call.agent,
+            args_json=json.dumps(call.arguments),
+        )
+    return approval
