@@ -19,7 +19,7 @@ from kagent_apply.model.errors import (
     DriverRejectedError,
     SnapshotUnusableError,
 )
-from kagent_apply.model.instance import InstanceName, Operation
+from kagent_apply.model.instance import Instance, InstanceName, Operation
 
 
 class Phase(StrEnum):
@@ -88,6 +88,17 @@ class OperationEvent:
     error: str = ""
     problem: str = ""
 
+
+@dataclass(frozen=True, slots=True)
+class RevisionBinding:
+    """An instance that the store has just given a revision. A new one has no `previous_revision`."""
+
+    instance: Instance
+    previous_revision: str | None
+
+
+OnBinding = Callable[[RevisionBinding], None]
+"""Records a binding for the audit log. It must not raise."""
 
 OnEvent = Callable[[OperationEvent], None]
 """An event handler. It runs on the worker thread and must not block."""

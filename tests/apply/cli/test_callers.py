@@ -128,7 +128,7 @@ def test_callers_are_isolated_and_tokens_never_leak(tmp_path: Path) -> None:
     for secret in (*TOKENS.values(), forged):
         assert secret.encode() not in seen
     audit = [json.loads(line) for line in (run / "audit.log").read_text().splitlines()]
-    assert {(line["subject"], line["status"]) for line in audit} >= {
+    assert {(line["subject"], line["status"]) for line in audit if "status" in line} >= {
         ("ann", "OK"),
         ("bob", "NOT_FOUND"),
         ("", "UNAUTHENTICATED"),

@@ -160,7 +160,7 @@ class Server:
     def read_audit(self) -> list[Any]:
         """Return the audit records of the requests that have ended since the last call."""
         records = map(json.loads, self._audit.readlines())
-        return [record for record in records if record["call"] != "Task"]
+        return [record for record in records if "peer" in record]
 
     def read_state(self) -> list[Any]:
         """Return what a request can change in the database, without what changes in the background."""
