@@ -22,6 +22,7 @@ from tests.apply.conversations.harness import message
 from tests.apply.e2e import actors, agents
 from tests.apply.e2e.fork_server import ForkServer
 from tests.apply.revisions.harness import HARNESS, NAMESPACE
+from tests.apply.server.a2a_agent import write_access_file
 from tests.apply.shipped import ShippedSettings
 from tests.ports import free_port
 
@@ -77,10 +78,19 @@ class Router(grpc.GenericRpcHandler):  # type: ignore[misc]
 
 
 class Fleet:
-    """One instance whose root has a Dedicated child. A PostgreSQL `store` gets two replicas."""
+    """One instance whose root has a Dedicated child. A PostgreSQL `store` gets two replicas.
+
+    With a `policy`, which is the `spec` of an AccessPolicy, the root's MCP tool needs approval.
+    """
 
     def __init__(
-        self, forker: ForkServer, directory: Path, model_url: str, store: str, stack: ExitStack
+        self,
+        forker: ForkServer,
+        directory: Path,
+        model_url: str,
+        store: str,
+        stack: ExitStack,
+        policy: dict[str, Any] | None = None,
     ) -> None:
         self._forker, self._directory, self._stack = forker, directory, stack
         self._orders: dict[str, dict[str, Any]] = {}
@@ -90,6 +100,8 @@ class Fleet:
             name: f"127.0.0.1:{free_port()}" for name in (*self.servers, "root", "child", "tools")
         }
         self.shipped = ShippedSettings(directory)
+        if policy is not None:
+            write_access_file(Path(self.shipped.values["policy"]), kind="AccessPolicy", spec=policy)
         self._channels = {
             name: stack.enter_context(dial(address, self.shipped if name in self.servers else None))
             for name, address in self.addresses.items()
@@ -108,7 +120,8 @@ class Fleet:
         model = {"type": "openai", "model": "scripted", "base_url": model_url}
         self.mcp = stack.enter_context(serving_mcp(["record"]))
         ledger = {"name": "ledger", "params": {"url": self.mcp.url}}
-        for name, bindings in ("root", [_REVIEWER, ledger]), ("child", [ledger]):
+        roots_ledger = ledger if policy is None else ledger | {"require_approval": True}
+        for name, bindings in ("root", [_REVIEWER, roots_ledger]), ("child", [ledger]):
             config = {"name": name, "instruction": name, "model": model, "http_tools": bindings}
             environment = {
                 "KAGENT_CONFIG_JSON": json.dumps(config),
