@@ -116,6 +116,36 @@ def test_context_id_answers_only_clearly_and_only_once(ann: Caller) -> None:
     assert second["status"]["state"] == "TASK_STATE_INPUT_REQUIRED"
 
 
+@pytest.mark.parametrize("binding", BINDINGS)
+def test_kagents_client_gets_only_its_fields_and_answers_without_parts(ann: Caller, binding: str) -> None:
+    def list_tools(question: Any) -> Any:
+        return question["metadata"][approvals.EXTENSION]["tools"]
+
+    # These are the fields of `HitlTool` in kagent 1.1.1, which refuses any other.
+    fields = {"id", "call_id", "name", "args"}
+    kagent = replace(ann, binding=binding, headers={**ann.headers, "x-kagent-source": "agent"})
+    *_, last = kagent.stream("SendStreamingMessage", message=message("delete"))
+    (tool,) = list_tools(last["statusUpdate"]["status"]["message"])
+    assert set(tool) == fields
+    task = kagent.call("GetTask", id=last["statusUpdate"]["taskId"])
+    assert list_tools(task["status"]["message"]) == [tool]
+    assert set(list_tools(ann.call("GetTask", id=task["id"])["status"]["message"])[0]) > fields | {"server"}
+
+    empty = message("") | {"parts": [], "taskId": task["id"], "contextId": task["contextId"]}
+    assert kagent.reason("SendMessage", message=empty) == "INVALID_REQUEST"
+    payload = {"type": "tool_approval_response", "approvals": [{"id": tool["id"], "approved": True}]}
+    done = kagent.call("SendMessage", message=empty | {"metadata": {approvals.EXTENSION: payload}})["task"]
+    assert done["status"]["state"] == "TASK_STATE_COMPLETED"
+    assert list_tools(done["history"][1]) == [tool]
+    assert kagent.call("GetExtendedAgentCard")["name"] == ann.call("GetExtendedAgentCard")["name"]
+
+
+def test_call_without_an_id_from_its_model_gets_one_for_kagent() -> None:
+    question = approvals.request_message([approvals.ToolCall("", "delete", {}, id="7")])
+    approvals.remove_own_fields(question)
+    assert [call.call_id for call in approvals.requested_calls(question)] == ["7"]
+
+
 def test_only_the_users_own_words_answer_through_a_parent_agent(ann: Caller) -> None:
     def send(*parts: dict[str, Any]) -> str:
         sent = message("") | {"contextId": context_id, "parts": list(parts)}

@@ -134,6 +134,7 @@ def test_creator_approves_in_no_form(company: Company, binding: str) -> None:
         message("yes") | {"metadata": {"kagent.dev/typed": True}},
         message(f"approve {refund.id}") | {"metadata": {"kagent.dev/typed": True}},
         message("deny") | {"metadata": payload},
+        message("") | {"metadata": payload, "parts": []},
         message("approve") | {"metadata": {SENDER_KEY: "lead"}},
     ]
     caller = company.caller("rep", binding, task.context_id)
@@ -172,8 +173,7 @@ def test_creator_can_deny_cancel_and_approve_an_excepted_call(company: Company) 
 def test_approver_learns_nothing_unless_a_covered_call_waits(company: Company, text: str) -> None:
     task = company.start("rep", text)
     assert not list_instances(company, "lead")
-    guessed = [Decision(ToolCall("", "", {}), True)]
-    for decisions in guessed, choose(task, email=True) or guessed:
+    for decisions in [], choose(task, email=True), [Decision(ToolCall("", "", {}), True)]:
         assert decide(company, "lead", task, decisions) == "TASK_FINISHED"
 
 
