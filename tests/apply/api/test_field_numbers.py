@@ -22,7 +22,7 @@ INSTANCES = {
     "Failure": "reason=1 message=2",
     "AgentInstance": "id=1 namespace=2 creator=3 harness=4 agent_template=5 prepared_revision=6"
     " a2a_authority=7 state=8 operation=9 failure=10 created_at=11 updated_at=12 labels=13"
-    " activity=1000 withdrawn=1001",
+    " activity=1000 withdrawn=1001 end_user=1002",
     "CreateAgentInstanceRequest": "namespace=1 harness=2 agent_template=3 request_id=4",
     "CreateAgentInstanceResponse": _REPLY,
     "GetAgentInstanceRequest": _IDENTITY,
@@ -40,7 +40,7 @@ INSTANCES = {
 CHECKPOINTS = {
     "Checkpoint": "id=1 namespace=2 agent_instance_id=3 head_task_id=4 history_sequence=5 state=6"
     " created_at=7 failure=8 creator=1000 harness=1001 agent_template=1002 prepared_revision=1003"
-    " withdrawn=1004",
+    " withdrawn=1004 end_user=1005",
     "CreateCheckpointRequest": f"{_IDENTITY} request_id=3",
     "CreateCheckpointResponse": "checkpoint=1",
     "GetCheckpointRequest": _CHECKPOINT,

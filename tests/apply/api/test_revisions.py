@@ -13,7 +13,7 @@ FIELDS = {
     " mcp_injection=5 streaming=6 interruption=7 input_required=8 approvals=9 input_modalities=10"
     " output_modalities=11 resume=12 checkpoint=13",
     "ActorTemplateStatus": "sandbox=1 name=2 spec_digest=3 uid=4 ready=5",
-    "ListRevisionsRequest": "namespace=1 page=2",
+    "ListRevisionsRequest": "namespace=1 page=2 agent_template=3",
     "ListRevisionsResponse": "pairs=1 page=2 problem=3",
     "ListNamespacesRequest": "",
     "ListNamespacesResponse": "namespaces=1",

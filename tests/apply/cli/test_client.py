@@ -304,7 +304,9 @@ def test_operator_of_one_namespace_sees_its_own_instances_in_the_others(fakes: F
     fakes.store.rows = {item.id: item for item in stored}
     fakes.store.templates = {"other": [], "payments": []}
     with patch.object(
-        fakes.policy, "allows", lambda _, verb, namespace: (verb, namespace) != ("all-creators", "other")
+        fakes.policy,
+        "allows",
+        lambda _caller, verb, namespace, _agent=None: (verb, namespace) != ("all-creators", "other"),
     ):
         listed = call("list", "-A", "--all-creators", "-o", "json").out
     assert [item.id in listed for item in stored] == [True, True, False]

@@ -138,7 +138,7 @@ def test_each_ended_turn_has_one_audit_record(
     output = capfd.readouterr().out
     assert "gooseberry" not in output
     turns = [record for record in map(json.loads, output.splitlines()) if record["call"] == "Task"]
-    tools = [{"server": "tools", "tool": "delete"}]
+    tools = [{"server": "tools", "tool": "delete", "decidedBy": "caller-1"}]
     assert [(turn["status"], turn["approved"], turn["rejected"]) for turn in turns] == [
         ("COMPLETED", [], []),
         ("COMPLETED", tools, []),

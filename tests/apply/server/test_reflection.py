@@ -22,6 +22,7 @@ SERVICES = [
     "grpc.reflection.v1alpha.ServerReflection",
     "kagent.api.v1alpha1.AgentInstanceService",
     "kagent.api.v1alpha1.CheckpointService",
+    "kagent.gitops.v1alpha1.ApprovalService",
     "kagent.gitops.v1alpha1.RevisionService",
     "lf.a2a.v1.A2AService",
 ]

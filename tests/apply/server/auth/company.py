@@ -69,7 +69,7 @@ class Company:
             tokens=write_access_file(directory / "tokens", kind="TokenList", spec={"tokens": tokens}),
             policy=write_access_file(directory / "policy", kind="AccessPolicy", spec={"rules": []}),
             oidc_issuer=ISSUER,
-            oidc_audiences=AUDIENCE,
+            oidc_audiences=(AUDIENCE,),
             oidc_jwks=replace_file(directory / "keys", key_set(jwk("ES256")).decode()),
             oidc_groups_claim="groups",
             oidc_prefix="oidc:",
