@@ -19,7 +19,7 @@ from google.protobuf import descriptor_pb2, json_format
 
 from kagent_apply import Settings
 from kagent_apply.api import answers
-from kagent_apply.api.gitops.v1alpha1 import revisions_pb2
+from kagent_apply.api.gitops.v1alpha1 import approvals_pb2, revisions_pb2
 from kagent_apply.api.v1alpha1 import agent_instances_pb2, checkpoints_pb2, common_pb2
 from kagent_apply.common.loop import run_on_loop
 from kagent_apply.controller.client import FIELD_MANAGER
@@ -41,7 +41,8 @@ from tests.apply.store import builders
 from tests.support import REPOSITORY
 
 API_FILES = [
-    module.DESCRIPTOR for module in (common_pb2, agent_instances_pb2, checkpoints_pb2, revisions_pb2)
+    module.DESCRIPTOR
+    for module in (common_pb2, agent_instances_pb2, checkpoints_pb2, revisions_pb2, approvals_pb2)
 ]
 
 
