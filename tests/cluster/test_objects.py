@@ -7,6 +7,7 @@ from typing import Any
 import pytest
 
 from kagent_render.common.formats.document import Document
+from kagent_render.manifests.hub import KUBEAGENTS_GROUP
 from tests.api_server import ApiServer
 from tests.cluster.definitions import UPSTREAM_ONLY, upstream
 from tests.committed import valid_manifests
@@ -72,3 +73,13 @@ def test_kagent_accepts_the_objects_of_its_api(
     assert len(documents) > 10
     rejected = _list_rejected(server, documents)
     assert {name.split()[-1] for name in rejected} == too_new, rejected
+
+
+def test_kube_agents_stores_our_examples() -> None:
+    """Use kube-agents' own CRDs, which unlike ours include the PlatformAgent."""
+    documents = [document for document in valid_manifests() if document.ref.group == KUBEAGENTS_GROUP]
+    assert {document.ref.kind for document in documents} == {"AgentPlugin", "PlatformAgent"}
+    with ApiServer() as server:
+        for plural in ("agentplugins", "platformagents"):
+            server.define(upstream(f"kube-agents-0.71/{KUBEAGENTS_GROUP}_{plural}"))
+        assert _list_rejected(server, documents) == {}
