@@ -57,7 +57,8 @@ def _choose_request(requests: Sequence[Approval], instance_id: str) -> Approval:
     if not matches:
         raise RequestError(
             f"no request that you may decide matches `{printable(instance_id)}` (NOT_FOUND)",
-            "run `kagent-apply approvals`; you need the verb `approve`, and cannot decide your own requests",
+            "give the instance's ID, as `kagent-apply approvals` lists it; you need the verb `approve`, and"
+            " cannot decide your own requests",
             code="NOT_FOUND",
             reason="INSTANCE_NOT_FOUND",
         )

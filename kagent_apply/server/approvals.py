@@ -119,10 +119,7 @@ class ApprovalHandlers:
         if namespace:
             call.authorize(Verb.APPROVE, namespace)
             return [namespace]
-        call.verb = Verb.APPROVE
-        return [
-            name for name in self.dependencies.store.actor_templates() if call.is_allowed(Verb.APPROVE, name)
-        ]
+        return call.select_namespaces(Verb.APPROVE, self.dependencies.store.actor_templates())
 
     def _find_approvals(
         self, namespaces: Sequence[str], after: str, call: RpcContext

@@ -67,6 +67,13 @@ def test_forgotten_header_is_named_as_the_cause(company: Company) -> None:
     assert END_USER_HEADER in str(refusal.value.hint)
 
 
+@pytest.mark.parametrize("command", ["list", "revisions", "approvals"])
+def test_forgotten_header_does_not_give_an_empty_list(company: Company, command: str) -> None:
+    company.set_policy(APPLICATIONS)
+    company.start("portal+maria")
+    assert END_USER_HEADER in company.cli("portal", command).err
+
+
 @pytest.mark.parametrize("names", [[b"a", b"b"], [b"a", b"a"], [b"a, b"], [b"x" * 257], ["é".encode()]])
 def test_invalid_header_is_refused_and_audited(company: Company, names: list[bytes]) -> None:
     company.set_policy(APPLICATIONS)
