@@ -19,19 +19,7 @@ UPSTREAM: Final = (
 UPSTREAM_ONLY: Final = ("kagent.dev_modelconfigs", "kagent.dev_remotemcpservers")
 """CRDs that this project does not ship."""
 
-_SCHEMA = {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}
-WORKER_POOLS = {
-    "apiVersion": "apiextensions.k8s.io/v1",
-    "kind": "CustomResourceDefinition",
-    "metadata": {"name": "workerpools.ate.dev"},
-    "spec": {
-        "group": "ate.dev",
-        "scope": "Namespaced",
-        "names": {"kind": "WorkerPool", "plural": "workerpools"},
-        "versions": [{"name": "v1", "served": True, "storage": True, "schema": _SCHEMA}],
-    },
-}
-"""Stands in for the CRD of Substrate 1.0, which is not available. It validates nothing."""
+WORKER_POOLS: Final = "substrate-1.1.0/ate.dev_workerpools"
 
 
 def upstream(name: str) -> dict[str, Any]:

@@ -5,13 +5,14 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
+import yaml
 
 from kagent_render.common.formats.document import Document
 from kagent_render.manifests.hub import KUBEAGENTS_GROUP
 from tests.api_server import ApiServer
 from tests.cluster.definitions import UPSTREAM_ONLY, upstream
 from tests.committed import valid_manifests
-from tests.support import upstream_crd
+from tests.support import REPOSITORY, upstream_crd
 
 pytestmark = pytest.mark.server
 
@@ -83,3 +84,24 @@ def test_kube_agents_stores_our_examples() -> None:
         for plural in ("agentplugins", "platformagents"):
             server.define(upstream(f"kube-agents-0.71/{KUBEAGENTS_GROUP}_{plural}"))
         assert _list_rejected(server, documents) == {}
+
+
+@pytest.mark.parametrize("release", ["1.0.1", "1.1.0"])
+def test_substrate_accepts_our_worker_pools_in_their_privileged_namespace(release: str) -> None:
+    with ApiServer() as server:
+        server.define(upstream(f"substrate-{release}/ate.dev_workerpools"))
+        for pool_file, namespace_file in {
+            "cluster/platform/worker-pool.yaml": "cluster/namespaces.yaml",
+            "substrate/worker-pool.yaml": "substrate/access.yaml",
+        }.items():
+            pool_path = REPOSITORY / "examples" / pool_file
+            namespace_path = REPOSITORY / "examples" / namespace_file
+            assert server.kubectl("apply", "--filename", str(namespace_path)).status == 0
+            applied = server.kubectl("apply", "--validate=strict", "--filename", str(pool_path))
+            assert applied.status == 0, applied.err
+
+            metadata = yaml.safe_load(pool_path.read_text())["metadata"]
+            privileged = "pod-security.kubernetes.io/enforce=privileged"
+            listed = server.kubectl("get", "namespaces", "--selector", privileged, "--output", "name")
+            assert listed.out.split() == [f"namespace/{metadata['namespace']}"]
+            assert metadata["labels"]["kagent.dev/worker-pool-namespace"] == "agent-team"

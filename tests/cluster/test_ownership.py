@@ -32,7 +32,7 @@ def _definition(server: ApiServer, name: str) -> dict[str, Any]:
 def helm_server(server: ApiServer, tmp_path: Path) -> ApiServer:
     """Install upstream's AgentPlugin CRD as Helm would. It has the same version as ours."""
     path = tmp_path / "agentplugins.yaml"
-    path.write_text(yaml.safe_dump(upstream("kubeagents.x-k8s.io_agentplugins")))
+    path.write_text(yaml.safe_dump(upstream("kube-agents-0.71/kubeagents.x-k8s.io_agentplugins")))
     result = server.kubectl("apply", "--server-side", "--field-manager", "helm", "-f", str(path))
     assert result.status == 0, result.err
     return server

@@ -12,7 +12,7 @@ from tests.gitops.cluster import Cluster
 @pytest.fixture(scope="package")
 def running_argocd() -> Iterator[ArgoCD]:
     with Cluster() as cluster:
-        cluster.define(upstream("kubeagents.x-k8s.io_agentplugins"))
+        cluster.define(upstream("kube-agents-0.71/kubeagents.x-k8s.io_agentplugins"))
         cluster.prepare()
         yield ArgoCD(cluster)
 

@@ -6,6 +6,7 @@ import base64
 import json
 import re
 import shutil
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -13,7 +14,7 @@ import requests
 import yaml
 
 from scripts.trial_commands import read_steps, run_step
-from tests.cluster.definitions import WORKER_POOLS
+from tests.cluster.definitions import WORKER_POOLS, upstream
 from tests.docs.markdown import code_blocks, read_page, sections
 from tests.pods.cluster import HOST_ALIASES, apply, core_object, forward_port, get, shell
 from tests.polling import wait_until
@@ -115,7 +116,7 @@ def _start_with_substrate(directory: Path, credentials: dict[str, str]) -> None:
         shutil.copytree(REPOSITORY / name, directory / name, symlinks=True)
     # The replicas of other tests would prepare the agents in this server's place.
     shell("kubectl delete namespace agent-team kagent --ignore-not-found")
-    apply(WORKER_POOLS)
+    apply(upstream(WORKER_POOLS))
 
     pin, deploy, wait = read_steps("Start the server")
     with serving_registry(directory, directory / "registry") as registry:
@@ -125,7 +126,8 @@ def _start_with_substrate(directory: Path, credentials: dict[str, str]) -> None:
         run_step(pin)
     _replace_dns_and_certificates(credentials)
     run_step(deploy)
-    run_step(wait)
+    # Without Substrate's controller, the WorkerPool gets no Pods to wait for.
+    run_step(replace(wait, commands=re.sub(".* -n agent-workers .*", "", wait.commands)))
     assert digest in shell("kubectl get preparedactortemplates -n agent-team --output yaml")
 
 

@@ -16,7 +16,7 @@ from tests.support import REPOSITORY
 def running_cluster() -> Iterator[Cluster]:
     """Start an API server, and apply the CRDs and kagent-apply's objects from `examples/cluster`."""
     example = REPOSITORY / "examples/cluster"
-    # Substrate 1.0's WorkerPool CRD is not available, and kubectl needs the CRD of every object it is given.
+    # The WorkerPool is left out, because it needs one of Substrate's CRDs.
     service = [
         manifest
         for manifest in build(example / "platform")

@@ -9,6 +9,7 @@ from pathlib import Path
 import psycopg
 import pytest
 import trustme
+import yaml
 
 from kagent_apply.server import doctor as checks
 from tests import postgresql
@@ -18,9 +19,10 @@ from tests.apply.cli.calling import call
 from tests.apply.cli.real_server import commit
 from tests.apply.cli.substrates import certificates
 from tests.apply.controller.cluster import Cluster, objects
-from tests.apply.revisions.harness import NAMESPACE, edition
-from tests.cluster.definitions import WORKER_POOLS
+from tests.apply.revisions.harness import edition
+from tests.cluster.definitions import WORKER_POOLS, upstream
 from tests.running import EXAMPLE, Run, run, tree
+from tests.support import REPOSITORY
 
 pytestmark = pytest.mark.server
 
@@ -32,7 +34,7 @@ def marked(mark: str, done: Run) -> set[str]:
 def test_cluster_passes_once_it_has_a_pool_and_nothing_is_changed(cluster: Cluster, tmp_path: Path) -> None:
     values = objects(edition(1))
     cluster.apply(values)
-    cluster.server.define(WORKER_POOLS)
+    cluster.server.define(upstream(WORKER_POOLS))
     credentials, files = certificates(tmp_path)
     with postgresql.running() as database, serve(V1Control(), credentials) as (_, port):
         url = database.fresh_database()
@@ -56,15 +58,11 @@ def test_cluster_passes_once_it_has_a_pool_and_nothing_is_changed(cluster: Clust
         done = call("doctor", *flags)
         assert (done.status, marked("✗", done)) == (1, {"worker pools"}), done.out
 
-        metadata = {"name": "pool", "labels": values[0]["spec"]["workerSelector"]["matchLabels"]}
-        pool = {
-            "apiVersion": "ate.dev/v1",
-            "kind": "WorkerPool",
-            "metadata": metadata,
-            "spec": {"replicas": 1},
-        }
-        path = f"/apis/ate.dev/v1/namespaces/{NAMESPACE}/workerpools"
-        assert not cluster.server.request("POST", path, pool | {"spec": {"replicas": 1}}).refused
+        # The example's pool is in a namespace of its own, and only its labels say whose it is.
+        pool = yaml.safe_load((REPOSITORY / "examples/cluster/platform/worker-pool.yaml").read_text())
+        pool["metadata"]["labels"] = values[0]["spec"]["workerSelector"]["matchLabels"]
+        path = f"/apis/ate.dev/v1/namespaces/{pool['metadata']['namespace']}/workerpools"
+        assert not cluster.server.request("POST", path, pool).refused
         done = call("doctor", *flags)
         assert done.status == 0, done.out
         assert marked("✓", done) >= {"database", "certificates", "RBAC", "backend", "router", "worker pools"}
