@@ -91,7 +91,7 @@ def test_pause_suspends_all_sandboxes_at_once() -> None:
 
 
 def test_suspension_of_an_idle_instance_stops_when_its_lease_is_lost() -> None:
-    suspended = []
+    suspended: list[str] = []
 
     def suspend(_instance: object, path: str) -> None:
         pauser._renew_leases()
