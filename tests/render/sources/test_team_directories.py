@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+import yaml
 
 from tests.render.repository import application, flux, patch
 from tests.render.team import edit
@@ -193,14 +194,42 @@ def test_sources_that_say_who_owns_the_teams_are_accepted(repo: Teams, sources: 
     assert repo.findings() == []
 
 
-def test_one_team_needs_no_sources(repo: Teams) -> None:
-    edit(repo.path / "envs/staging/billing/kustomization.yaml", "teams/billing", "teams/support")
-    shutil.rmtree(repo.path / "teams/billing")
-    # What lies beside an entry point's kustomization does not make its owner a second team.
-    repo.write({"envs/staging/support/more.yaml": AGENT.replace("helpdesk", "returns")})
-    edit(repo.path / ENTRY, "resources:", "resources:\n- more.yaml")
+def paste_sources(repo: Teams) -> list[str]:
+    """Remove `spec.sources`, follow the hint of the refusal, and check that the output stays current."""
     repo.configure(sources=None)
-    assert repo.findings() == []
+    hint = repo.run("render").errors[0]["hint"]
+    (line,) = re.findall(r"`(sources: .*?)`", hint)
+    repo.configure(**yaml.safe_load(line))
+    assert repo.run("check").errors == []
+    sources: list[str] = yaml.safe_load(line)["sources"]
+    return sources
+
+
+@pytest.mark.parametrize("repo", LAYOUTS[:1], indirect=True)
+class TestProposedSources:
+    def test_shared_template_does_not_make_two_teams_one(self, repo: Teams) -> None:
+        repo.write({"platform/searcher.yaml": AGENT.replace("helpdesk", "searcher")})
+        edit(repo.path / "platform/kustomization.yaml", "- harness.yaml", "- harness.yaml\n- searcher.yaml")
+        repo.render()
+        assert paste_sources(repo) == ["platform/**/*.yaml"]
+        assert_confined(repo)
+
+    def test_only_team_is_not_shared(self, repo: Teams) -> None:
+        edit(repo.path / "envs/staging/billing/kustomization.yaml", "teams/billing", "teams/support")
+        shutil.rmtree(repo.path / "teams/billing")
+        repo.render()
+        assert paste_sources(repo) == ["platform/**/*.yaml"]
+
+    def test_agent_outside_the_builds_keeps_its_lock(self, repo: Teams) -> None:
+        agent = AGENT.replace("name: helpdesk", "name: extra\n  namespace: support-staging")
+        repo.write({"plain/extra.yml": agent})
+        repo.configure(sources=EVERYTHING)
+        repo.render()
+        assert paste_sources(repo) == ["plain/*.yml", "platform/**/*.yaml"]
+
+
+def test_declared_teams_are_left_out_of_the_proposed_sources(tmp_path: Path) -> None:
+    assert paste_sources(copy_example(tmp_path / "teams")) == ["platform/**/*.yaml"]
 
 
 @pytest.mark.parametrize("repo", LAYOUTS[1:], indirect=True)

@@ -67,11 +67,11 @@ class Effects:
                 return ref.kind == "ConfigMap" and ref.name in names
             case _:
                 patches = (
-                    patch for entry in entries for patch in self._list_patches(kustomization, field, entry)
+                    patch for entry in entries for patch in self.list_patches(kustomization, field, entry)
                 )
                 return any(may_patch(target, content, rendered, [], added) for target, content in patches)
 
-    def _list_patches(
+    def list_patches(
         self, kustomization: Kustomization, field: str, entry: object
     ) -> Iterator[tuple[object, list[Any]]]:
         """Yield the target and the documents of each patch in an entry, as `may_patch` takes them."""

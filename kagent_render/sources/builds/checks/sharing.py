@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import posixpath
 from collections.abc import Collection, Iterator
-from itertools import combinations
 
 from kagent_render.common.diagnostics.model import Diagnostic, Severity
 from kagent_render.common.diagnostics.reasons import Reason
@@ -17,18 +16,26 @@ from kagent_render.common.formats.fields import get_list
 from kagent_render.common.fs.paths import is_within
 from kagent_render.manifests.config import EntryPointConfig
 from kagent_render.manifests.globs import compile_inclusions, leaves_project
+from kagent_render.sources.builds.checks.shared_files import SharedFiles
 from kagent_render.sources.builds.planning.scope import ProjectScope
 from kagent_render.sources.builds.planning.teams import list_builds, resolve_team
 
 
-def check_sharing(scope: ProjectScope, built: Collection[str]) -> Iterator[Diagnostic]:
-    """Report the settings that do not have the effect that they seem to have. `built` are the files read."""
+def check_sharing(
+    scope: ProjectScope, built: Collection[str], claimed: Collection[str]
+) -> Iterator[Diagnostic]:
+    """Report the settings that do not have the effect that they seem to have.
+
+    `built` are the files that the builds have read. `claimed` also has those of the unlisted builds.
+    """
     # The general error would only repeat that a declared team is among the sources.
-    yield from list(_check_declared_teams(scope, built)) or _check_teams_are_apart(scope)
+    yield from list(_check_declared_teams(scope, built, claimed)) or _check_teams_are_apart(scope, claimed)
     yield from _check_outer_patterns(scope)
 
 
-def _check_declared_teams(scope: ProjectScope, built: Collection[str]) -> Iterator[Diagnostic]:
+def _check_declared_teams(
+    scope: ProjectScope, built: Collection[str], claimed: Collection[str]
+) -> Iterator[Diagnostic]:
     for index, entry in enumerate(scope.config.entrypoints or ()):
         if entry.team is None:
             continue
@@ -41,7 +48,7 @@ def _check_declared_teams(scope: ProjectScope, built: Collection[str]) -> Iterat
         elif scope.teams.is_shared(team):
             # The renderer would read the team's unlisted files as they are, in any namespace.
             message = f"`spec.sources` can select files in the team directory `{name}`, so it is not confined"
-            hint = 'select only the shared files, as in `sources: ["platform/**/*.yaml"]`'
+            hint = _advise_on_sources(SharedFiles(scope), claimed)
         elif not scope.teams.can_declare(team):
             message = f"the team directory `{name}` contains that of another team"
         else:
@@ -60,52 +67,24 @@ def _is_unused(scope: ProjectScope, entry: EntryPointConfig, team: str, built: C
     return bool(builds) and not any(is_within(path, team) for path in inputs)
 
 
-def _check_teams_are_apart(scope: ProjectScope) -> Iterator[Diagnostic]:
-    """Refuse a project that seems to have several teams, if the agents of one are shared only by accident.
-
-    That happens with the default `spec.sources`, and with a pattern such as `**/harness.yaml`, which can
-    match in every directory. A pattern that selects the agents' files says that they are meant to be shared.
-    """
-    patterns = get_list(scope.config.document.value, "spec", "sources")
-    written = compile_inclusions(pattern for pattern in patterns if not pattern.startswith("!"))
-    entries = [entry for entry in scope.config.entrypoints or () if entry.confined_to]
-    agent_files = [files for entry in entries if (files := _list_agent_files(scope, entry))]
-    unconfined = set()
-    for path in set().union(*agent_files):
-        is_shared = scope.teams.is_shared(posixpath.dirname(path)) and not scope.teams.find(path)
-        if is_shared and not written.matches(scope.checkout.to_project(path)):
-            unconfined.add(path)
-    if not unconfined:
+def _check_teams_are_apart(scope: ProjectScope, claimed: Collection[str]) -> Iterator[Diagnostic]:
+    """Refuse a project with several confined entry points that does not say which files are shared."""
+    files = SharedFiles(scope)
+    accidental = files.list_accidental()
+    if not accidental:
         return
-    for ours, theirs in combinations(agent_files, 2):
-        # One team's environments have at least their base in common.
-        if ours.isdisjoint(theirs) and not unconfined.isdisjoint(ours | theirs):
-            first, second = (sanitize_text(scope.checkout.to_project(min(files))) for files in (ours, theirs))
-            yield scope.config.document.diagnostic(
-                Reason.ENTRY_POINT_ESCAPED,
-                ("spec", "entrypoints"),
-                f"the owners of `{first}` and `{second}` are not kept apart, because `spec.sources` does not"
-                " tell the shared directories from those of the teams",
-                hint='select only the shared files, as in `sources: ["platform/**/*.yaml"]`; if one team owns'
-                ' everything, write `sources: ["**/*.yaml", "**/*.yml", "**/*.json"]`',
-            )
-            return
+    directory = sanitize_text(scope.checkout.to_project(posixpath.dirname(accidental[-1])))
+    yield scope.config.document.diagnostic(
+        Reason.ENTRY_POINT_ESCAPED,
+        ("spec", "entrypoints"),
+        "several entry points are confined, but `spec.sources` does not say which files are shared, so"
+        f" the owner of `{directory}` is not confined",
+        hint=_advise_on_sources(files, claimed),
+    )
 
 
-def _list_agent_files(scope: ProjectScope, entry: EntryPointConfig) -> set[str]:
-    """Return the files from which an entry point takes agents, and that `spec.sources` could share."""
-    files = set()
-    for build in list_builds(scope.graph, entry):
-        for path in build.plan.resources:
-            # What lies in an entry point's own directory belongs to the entry point's owner.
-            if is_within(path, build.plan.directory):
-                continue
-            # The default patterns do not reach outside the project, so they have not failed this team.
-            if scope.teams.find(path) and not is_within(path, scope.checkout.project_path):
-                continue
-            if scope.defines_agent(path):
-                files.add(path)
-    return files
+def _advise_on_sources(files: SharedFiles, claimed: Collection[str]) -> str:
+    return f"to share only the files that belong to no team, set `{files.propose_setting(claimed)}` in `spec`"
 
 
 def _check_outer_patterns(scope: ProjectScope) -> Iterator[Diagnostic]:
