@@ -14,6 +14,7 @@ from kagent_render.common.diagnostics.model import Diagnostic, FieldPath, Severi
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.formats.document import Document, as_mapping
 from kagent_render.common.formats.fields import get_field, walk_fields
+from kagent_render.common.fs.paths import STANDARD_INPUT
 from kagent_render.common.values import group_by
 from kagent_render.manifests.hub import KAGENT_V1_GROUP
 from kagent_render.manifests.objects import is_data_reference, is_primary
@@ -83,22 +84,31 @@ def _search_config_map(
 
 
 def check_literals(documents: Sequence[Document]) -> Iterator[Diagnostic]:
-    """Warn about each of the fields that `find_literals` yields. The documents need not be valid."""
+    """Report each of the fields that `find_literals` yields. The documents need not be valid."""
     for document, field in find_literals(documents):
-        kind = document.ref.kind
-        if kind == "Harness" and document.ref.group == KAGENT_V1_GROUP:
-            kind = "EgressPolicy"  # A kagent 1.0 Harness cannot refer to Secrets.
-        hint = _HINTS.get(kind, "move the value to a Secret and refer to it by name")
-        if kind == "RemoteMCPServer" and field == ("spec", "url"):  # A URL cannot come from a Secret.
-            hint = (
-                "take the key out of the URL, and send it from a Secret with `headersFrom`; if it is only"
-                " a public ID, add this warning to `spec.accept`"
-            )
-        yield document.diagnostic(
-            Reason.CREDENTIAL_LITERAL,
-            field,
-            "the value looks like a credential",
-            hint=hint,
-            severity=Severity.WARNING,
-            sensitive=True,
-        )
+        yield report_literal(document, field)
+
+
+def report_literal(document: Document, field: FieldPath) -> Diagnostic:
+    """Return the warning about a credential in a file, or the error about one from standard input."""
+    kind = document.ref.kind
+    if kind == "Harness" and document.ref.group == KAGENT_V1_GROUP:
+        kind = "EgressPolicy"  # A kagent 1.0 Harness cannot refer to Secrets.
+    hint = _HINTS.get(kind, "move the value to a Secret and refer to it by name")
+    is_url = kind == "RemoteMCPServer" and field == ("spec", "url")
+    if is_url:  # A URL cannot come from a Secret.
+        hint = "take the key out of the URL, and send it from a Secret with `headersFrom`"
+    # A value in a file is in Git already, but a piped one would get there through the lock.
+    if document.path == STANDARD_INPUT:
+        message = "the value looks like a credential, so it is not copied from standard input to the lock"
+        return document.diagnostic(Reason.CREDENTIAL_LITERAL, field, message, hint=hint, sensitive=True)
+    if is_url:
+        hint += "; if it is only a public ID, add this warning to `spec.accept`"
+    return document.diagnostic(
+        Reason.CREDENTIAL_LITERAL,
+        field,
+        "the value looks like a credential",
+        hint=hint,
+        severity=Severity.WARNING,
+        sensitive=True,
+    )
