@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from pathlib import Path
 from typing import Any
 
@@ -61,6 +62,44 @@ def test_prompt_of_several_agents_is_shown_once(repo: Teams) -> None:
     assert (result.out.count("Apologize."), "2 of 2 agents different" in result.out) == (1, True)
 
 
+def patch_agent(repo: Teams, environment: str, path: str, value: object) -> None:
+    file = f"teams/support/{environment}/kustomization.yaml"
+    operation = json.dumps([{"op": "add", "path": path, "value": value}])
+    repo.write({file: repo.read(file) | {"patches": [{"target": {"name": "helpdesk"}, "patch": operation}]}})
+
+
+def list_lines(repo: Teams, *options: str) -> list[str]:
+    """Return the names of the lines that differ, and check that the exit code agrees with them."""
+    result = compare(repo.path, "--exit-code", "--output=json", *options, *ENVIRONMENTS)
+    names = [edit["field"] for edit in result.json["edits"]]
+    assert result.status == result.json["differs"] == bool(names)
+    return names
+
+
+@pytest.mark.parametrize("repo", LAYOUTS[:1], indirect=True)
+class TestIntendedDifferences:
+    def test_excluded_line_leaves_the_others(self, repo: Teams) -> None:
+        repo.write({OVERLAY: repo.read(OVERLAY) | {"patches": [patch("model", "large")]}})
+        assert list_lines(repo, "--exclude=model") == []
+        repo.write({"teams/support/staging/prompt.md": "Apologize.\n"})
+        assert list_lines(repo, "--exclude=model") == ["systemPrompt"]
+
+    @pytest.mark.parametrize(("environment", "expected"), [("production", []), ("staging", ["epoch"])])
+    def test_only_an_unpromoted_epoch_differs(
+        self, repo: Teams, environment: str, expected: list[str]
+    ) -> None:
+        patch_agent(repo, environment, "/metadata/annotations", {"render.kagent.dev/epoch": "1"})
+        assert list_lines(repo) == expected
+
+    @pytest.mark.parametrize(("text", "expected"), [("Greet.", []), ("Wave.", ["skills[greet].files"])])
+    def test_skills_are_compared_by_content(self, repo: Teams, text: str, expected: list[str]) -> None:
+        for environment, body in (("production", "Greet."), ("staging", text)):
+            path = f"teams/support/{environment}/greet"
+            repo.write({f"{path}/SKILL.md": f"---\nname: greet\ndescription: Greets.\n---\n{body}\n"})
+            patch_agent(repo, environment, "/spec/skills", [{"name": "greet", "source": {"path": path}}])
+        assert list_lines(repo) == expected
+
+
 def test_environment_that_does_not_build_is_not_compared(repo: Teams) -> None:
     repo.write({OVERLAY: {"resources": ["deleted.yaml"]}})
     result = compare(repo.path, *ENVIRONMENTS)
@@ -76,7 +115,8 @@ def test_environment_that_does_not_build_is_not_compared(repo: Teams) -> None:
         ("--exit-code", "production", "staging"),
         ("--exit-code", "production", "./staging"),
         ("--exit-code", "./production", "staging"),
-        ("--output=json", "production", "staging"),
+        ("--output=markdown", "production", "staging"),
+        ("--exclude=model", "HEAD"),
         ("--staged", "production", "staging"),
         ("--path=production", "production", "staging"),
         ("production", "production"),
