@@ -103,6 +103,9 @@ def follow_section(repository: Path, page: str, heading: str) -> None:
         if block.language == "diff":
             file = repository / block.path
             file.write_text(apply_diff(file, block.text))
+        elif block.language == "yaml" and block.path:
+            (repository / block.path).parent.mkdir(parents=True, exist_ok=True)
+            (repository / block.path).write_text(block.text)
         for command in re.findall(r"(?m)^\$ (.*)", block.text):
             subprocess.run(["bash", "-c", command], cwd=repository, env=environment, check=True)
 
