@@ -43,6 +43,10 @@ class Manifests:
         old, new = self._find_in_base(item), self.find(item)
         return bool(old and new and get_field(old.value, "spec") == get_field(new.value, "spec"))
 
+    def is_edited(self, project: str, file: str) -> bool:
+        """Return whether a file of the repository differs between the two versions."""
+        return self._read_base(project, file) != self.head[project].opened.checkout.peek(file)
+
     def _find_in_base(self, item: EditedItem) -> Document | None:
         base = self._base.get(item.project)
         if base is None:
@@ -57,7 +61,10 @@ class Manifests:
         return None
 
     def _find_edited_lines(self, project: str, file: str) -> set[int]:
+        new = self.head[project].opened.checkout.peek(file)
+        return find_edited_lines(self._read_base(project, file), new)
+
+    def _read_base(self, project: str, file: str) -> bytes:
         # A new overlay may build on old files. Any project's checkout has the whole repository.
         base = self._base.get(project) or next(iter(self._base.values()), None)
-        old = base.opened.checkout.peek(file) if base else b""
-        return find_edited_lines(old, self.head[project].opened.checkout.peek(file))
+        return base.opened.checkout.peek(file) if base else b""

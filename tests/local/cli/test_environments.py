@@ -61,6 +61,24 @@ def test_shared_pin_changes_only_if_all_its_servers_do(
     assert call("tools", "check", *names).status == 0
 
 
+def test_pin_that_repeats_the_shared_one_is_reported_and_kept(servers: list[SessionServer]) -> None:
+    servers[1].tools["added"] = {}
+    assert "warning" not in call("tools", "pin").err
+    servers[0].tools["added"] = {}
+    result = call("tools", "pin")
+    assert (result.status, SHOP_PIN in result.err) == (0, True)
+    assert list_pins() == {SHARED_PIN: True, SHOP_PIN: True}
+
+
+def test_no_pin_is_written_that_repeats_the_shared_one(servers: list[SessionServer]) -> None:
+    servers[1].tools["added"] = {}
+    assert call("tools", "pin").status == 0
+    del servers[1].tools["added"]
+    result = call("tools", "pin")
+    assert (result.status, SHOP_PIN in result.err) == (0, True)
+    assert list_pins() == {SHARED_PIN: False, SHOP_PIN: True}
+
+
 @pytest.mark.usefixtures("servers")
 def test_invalid_shared_pin_is_written_again() -> None:
     Path(SHARED_PIN).write_text("{}")

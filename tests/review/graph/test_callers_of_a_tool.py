@@ -81,3 +81,15 @@ def test_agents_whose_locks_cannot_tell_are_unknown(tmp_path: Path, snapshot: Sn
     )
     result = run("graph", "--offline", "--impact", "Tool/write", cwd=tmp_path)
     assert result.out + result.err == snapshot
+
+
+def test_json_lists_the_callers_and_says_that_older_conversations_are_missing(tmp_path: Path) -> None:
+    shop = Shop(tmp_path)
+    shop.inline["tools"] = [bind("erase", approval=True)]
+    result = shop.run("graph", "--offline", "--impact", "Tool/erase", "--output", "json")
+    through = ["Tool/erase", "RemoteMCPServer/orders", "Agent/clerk"]
+    use = {"path": "", "through": through, "note": "with approval"}
+    assert result.json["agents"] == [{"id": "shop/runtime/clerk", "uses": [use], "project": "."}]
+    (note,) = result.json["notes"]
+    assert note in shop.run("graph", "--offline", "--impact", "Tool/erase").err
+    assert shop.run("graph", "--offline", "--output", "json").status == 2
