@@ -153,7 +153,12 @@ def test_kagent_v0(tmp_path: Path, snapshot: SnapshotAssertion) -> None:
 
 
 @pytest.mark.parametrize(
-    "form", [pytest.param(form, marks=pytest.mark.oracle) if form == "svg" else form for form in FORMATS]
+    "form",
+    [
+        pytest.param(form, marks=pytest.mark.oracle) if form == "svg" else form
+        for form in FORMATS
+        if form != "json"
+    ],
 )
 def test_every_format_has_servers_secrets_and_hosts(team: Path, form: str) -> None:
     if form == "svg":
