@@ -14,7 +14,7 @@ import yaml
 from a2a.types import a2a_pb2, a2a_pb2_grpc
 
 import kagent_runtime
-from kagent_render.upgrade.runtimes import ENGINES_LABEL, VERSION_LABEL
+from kagent_render.pipeline.safety.image_labels import ENGINES_LABEL, VERSION_LABEL
 from kagent_runtime.protocol import apply_event, reply_text
 from tests.bases.kustomize import build, build_component
 from tests.pods.cluster import (

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from kagent_render import __version__
-from kagent_render.upgrade.runtimes import ENGINES_LABEL, VERSION_LABEL
+from kagent_render.pipeline.safety.image_labels import ENGINES_LABEL, VERSION_LABEL
 from tests.git_repositories import git
 from tests.render.agentplugin.platform import AGENT_FILES, write_platform
 from tests.render.team import edit, write_plain_team, write_team

@@ -1,4 +1,4 @@
-"""`render`, `verify` and `upgrade` ask a real registry about a Harness's image."""
+"""`render`, `commit`, `verify` and `upgrade` ask a real registry about a Harness's image."""
 
 from __future__ import annotations
 
@@ -13,8 +13,9 @@ import pytest
 import requests
 import trustme
 
-from kagent_render.upgrade.runtimes import ENGINES_LABEL, VERSION_LABEL
-from tests.git_repositories import commit_all
+from kagent_render import Options, Project
+from kagent_render.pipeline.safety.image_labels import ENGINES_LABEL, VERSION_LABEL
+from tests.git_repositories import ENVIRONMENT, commit_all, git
 from tests.offline import network_guard
 from tests.releases.formats import next_format
 from tests.render.artifacts.oci.documents import CONFIG, EMPTY, RUNTIME_LABELS, Json, Library
@@ -223,6 +224,51 @@ def test_render_stops_for_a_new_image_that_is_not_the_runtime(project: Path, pub
     assert [run(command, cwd=project).status for command in ("render", "check", "verify")] == [0, 0, 1]
 
 
+@pytest.fixture
+def with_wrong_image(project: Path, publisher: Publisher) -> Path:
+    """Return a project that has no output yet, and whose Harness names an image without our labels."""
+    publisher.push("web", publisher.build("amd64", labels={}))
+    use_image(project, f"{publisher.server.host}/runtime:web@{publisher.digests['web']}")
+    return project
+
+
+def test_plan_with_a_wrong_new_image_is_not_writable(with_wrong_image: Path) -> None:
+    project = Project.open(with_wrong_image)
+    plan = project.plan()
+    assert not plan.writable
+    assert [problem.reason for problem in plan.diagnostics if problem.is_error] == ["RuntimeMismatch"]
+    assert project.plan(Options(offline=True)).writable
+
+
+def test_preview_asks_no_registry(with_wrong_image: Path) -> None:
+    with network_guard(["--offline"]):
+        assert Project.open(with_wrong_image).preview().locked
+
+
+def test_commit_stops_for_a_wrong_new_image(with_wrong_image: Path) -> None:
+    commit_all(with_wrong_image)
+    done = run("commit", "--branch", "deploy", "-o", "json", cwd=with_wrong_image, env=ENVIRONMENT)
+    assert (done.status, [error["reason"] for error in done.errors]) == (1, ["RuntimeMismatch"])
+    assert not git(with_wrong_image, "branch", "--list", "deploy")
+
+
+def test_image_is_not_new_when_the_output_moves_to_a_branch(with_wrong_image: Path) -> None:
+    run("render", "--offline", cwd=with_wrong_image)
+    commit_all(with_wrong_image)
+    assert run("commit", "--branch", "deploy", cwd=with_wrong_image, env=ENVIRONMENT).status == 0
+
+
+def test_upgrade_reports_a_wrong_new_image_once(with_wrong_image: Path, publisher: Publisher) -> None:
+    # A second pin has to move, or `upgrade` would not render.
+    with (with_wrong_image / "kagent-render.yaml").open("a") as config:
+        outdated = f"{publisher.server.host}/runtime:intel@{publisher.digests['1.0.0']}"
+        config.write(f"  images: {{kagent: '{outdated}'}}\n")
+    before = tree(with_wrong_image)
+    done = run("upgrade", "-o", "json", cwd=with_wrong_image)
+    assert (done.status, [error["reason"] for error in done.errors]) == (1, ["RuntimeMismatch"])
+    assert tree(with_wrong_image) == before
+
+
 def test_render_only_notes_an_image_that_it_cannot_read(project: Path) -> None:
     with network_guard(["--offline"]):
         assert run("render", "-o", "json", cwd=project).json["diagnostics"] == []
@@ -248,7 +294,7 @@ def test_an_upgrade_checks_the_unchanged_runtime_again(
     use_image(project, f"{publisher.server.host}/runtime:stable@{publisher.digests['stable']}")
     run("render", "--offline", cwd=project)
     commit_all(project)
-    monkeypatch.setattr("kagent_render.upgrade.runtimes.__version__", renderer)
+    monkeypatch.setattr("kagent_render.pipeline.safety.image_labels.__version__", renderer)
     with next_format():
         run("render", "--offline", cwd=project)
         done = run("verify", "--base", "HEAD", cwd=project)

@@ -5,57 +5,60 @@ not after deploying. But `render` runs for every commit and must stay fast. So w
 digests that no lock has yet, and give up after a few seconds.
 
 This is a convenience and not a gate, because one offline render puts the digest into a lock. `verify` checks
-every image. The answer can stop `render`, but never changes its output.
+every image. The answer can keep the output from being written, but never changes it.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
 from typing import Final
 
 from kagent_render.common.diagnostics.model import Diagnostic, Severity, deduplicate
 from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.fs.output import OutputReader
 from kagent_render.compiler.lock.inputs import CompiledPair
 from kagent_render.compiler.validate.runtimes import find_image_field
 from kagent_render.manifests.config import RenderConfig
 from kagent_render.pipeline.model.options import RunOptions
-from kagent_render.pipeline.opening.outputs import open_output
+from kagent_render.pipeline.model.preparation import Preparation
+from kagent_render.pipeline.opening.outputs import open_outputs
+from kagent_render.pipeline.opening.projects import OpenedProject
 from kagent_render.pipeline.output.sync import MAX_LOCK_BYTES, find_locks
-from kagent_render.pipeline.reporting.results import Compilation, ProjectReport
 
 _TIMEOUT_SECONDS: Final = 3
 _PLACEHOLDER: Final = f"@sha256:{'0' * 64}"
 
 
-def check_new_images(report: ProjectReport, options: RunOptions) -> ProjectReport:
-    """Add what registries say about the images that no lock has yet. A proven mismatch aborts the report."""
-    compilation = report.compilation
-    if options.offline or report.aborted or compilation is None or not compilation.drift.comparison.stale:
-        return report
-    if not (agents_by_image := _find_new_images(compilation)):
-        return report
-    found = deduplicate(list(_check_images(agents_by_image, compilation.config, options.jobs)))
-    report = replace(report, diagnostics=[*report.diagnostics, *found])
-    if any(diagnostic.is_error for diagnostic in found):
-        return replace(report, aborted=True, removed_agents=(), unstaged=())
-    return report
+def check_new_images(
+    project: OpenedProject, config: RenderConfig, preparation: Preparation, options: RunOptions
+) -> list[Diagnostic]:
+    """Return what registries say about the images that no lock has yet. Only a wrong image is an error."""
+    # A preview runs the installed kagent-runtime, and never the Harness's image.
+    if options.offline or config.preview:
+        return []
+    agents_by_image = _find_new_images(project, config, preparation)
+    if not agents_by_image:
+        return []
+    return deduplicate(_check_images(agents_by_image, config, options.jobs))
 
 
-def _find_new_images(compilation: Compilation) -> dict[str, list[CompiledPair]]:
+def _find_new_images(
+    project: OpenedProject, config: RenderConfig, preparation: Preparation
+) -> dict[str, list[CompiledPair]]:
     """Return each image that should be kagent-runtime and is in no lock, with the agents that use it."""
     agents_by_image: dict[str, list[CompiledPair]] = {}
-    for outcome in compilation.preparation.pairs:
+    for outcome in preparation.pairs:
         agent, image = outcome.compiled, outcome.lock.image if outcome.lock else ""
         if agent and agent.record.is_kagent_runtime and image and not image.endswith(_PLACEHOLDER):
             agents_by_image.setdefault(image, []).append(agent)
     if not agents_by_image:
         return {}
-    with open_output(compilation.project, compilation.config.output) as output:
-        for _, path in find_locks(output):
+    # An image does not become new when the output moves to a branch, so earlier locks count too.
+    with open_outputs(project, config.output) as outputs:
+        for lock in _read_locks(outputs):
             # Searching is much faster than parsing, and also works on a lock with merge conflicts.
-            lock = output.read(path, MAX_LOCK_BYTES)
             agents_by_image = {
                 image: agents
                 for image, agents in agents_by_image.items()
@@ -66,13 +69,19 @@ def _find_new_images(compilation: Compilation) -> dict[str, list[CompiledPair]]:
     return agents_by_image
 
 
+def _read_locks(outputs: Sequence[OutputReader]) -> Iterator[bytes]:
+    for output in outputs:
+        for _, path in find_locks(output):
+            yield output.read(path, MAX_LOCK_BYTES)
+
+
 def _check_images(
     agents_by_image: Mapping[str, list[CompiledPair]], config: RenderConfig, jobs: int
 ) -> Iterator[Diagnostic]:
     """Report each Harness whose image is wrong or could not be read. Only a wrong image is an error."""
     # The HTTP client is slow to import, and most renders have no new image.
     from kagent_common.threads import run_parallel
-    from kagent_render.upgrade.runtimes import check_labels
+    from kagent_render.pipeline.safety.image_labels import check_labels
 
     answers = run_parallel([partial(_read_labels, image, config) for image in agents_by_image], jobs)
     for agents, answer in zip(agents_by_image.values(), answers, strict=True):

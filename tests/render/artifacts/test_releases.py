@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from kagent_render.upgrade.releases import find_newer_release, parse_release
+from kagent_render.artifacts.releases import find_newer_release, parse_release
 from tests.git_repositories import commit_all, git
 from tests.publishing import URL, Shop, skill_text, source
 from tests.render.team import edit
