@@ -64,16 +64,9 @@ def _provide_cluster_and_mcp_server(shell: Shell) -> None:
 
 
 def _answer_as_git_assistant(request: ModelRequest) -> Reply:
-    if "Switch" in request.prompt:
-        call, reply = Call("git_checkout", {"repo_path": ".", "branch_name": "fix"}), "I switched to fix."
-    else:
-        call, reply = (
-            Call("git_create_branch", {"repo_path": ".", "branch_name": "fix"}),
-            "I created the branch fix.",
-        )
     if not request.results:
-        return call
-    return "I cannot do that with my tools." if "did not run" in request.results[0] else reply
+        return Call("git_create_branch", {"repo_path": ".", "branch_name": "fix"})
+    return "I created the branch fix."
 
 
 def _answer_with_historian(request: ModelRequest) -> Reply:
