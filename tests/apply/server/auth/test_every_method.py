@@ -24,7 +24,9 @@ from grpc_reflection.v1alpha.proto_reflection_descriptor_database import ProtoRe
 
 from kagent_apply.server.a2a import A2A
 from kagent_apply.server.auth.model import Verb
-from kagent_runtime.engine import EchoEngine, Turn
+from kagent_apply.server.auth.policy import WILDCARD_VERBS
+from kagent_runtime.engine import ApprovalRequiredError, EchoEngine, Turn
+from kagent_runtime.protocol.approvals import ToolCall
 from tests.apply.cli.real_server import commit
 from tests.apply.revisions.harness import NAMESPACE
 from tests.apply.server.a2a_calls import message
@@ -60,6 +62,7 @@ USERS = Who("UNAUTHENTICATED", "OK", "OK", "OK")
 OPERATORS = Who("UNAUTHENTICATED", "NOT_FOUND", "OK", "OK")
 ONLY_OWNER = Who("UNAUTHENTICATED", "NOT_FOUND", "NOT_FOUND", "OK")
 NO_PUSH = Who("UNAUTHENTICATED", "PUSH_NOT_SUPPORTED", "PUSH_NOT_SUPPORTED", "PUSH_NOT_SUPPORTED")
+APPROVERS = Who("UNAUTHENTICATED", "NOT_ALLOWED", "NOT_ALLOWED", "NOT_ALLOWED")
 NOT_SERVED = Who("CALL_NOT_SERVED", "CALL_NOT_SERVED", "CALL_NOT_SERVED", "CALL_NOT_SERVED")
 
 
@@ -73,24 +76,34 @@ class Needs(Enum):
     RUNNING_TASK = auto()
 
 
+class Limited(Enum):
+    """When a method is refused to a caller whose rule lists only other `agents`."""
+
+    NEVER = auto()
+    AT_AGENT = auto()
+    ALWAYS = auto()
+
+
 @dataclass(frozen=True, slots=True)
 class Rule:
     """The verb that a method requires, and whom it answers.
 
-    `at_agent` replaces `who` if the address is the agent's instead of the instance's.
+    `at_agent` replaces `who` if the address is the agent's instead of the instance's. `limited` says
+    when a rule's `agents` apply to the method.
     """
 
     verb: Verb | None
     who: Who
     needs: Needs = Needs.SHARED_INSTANCE
     at_agent: Who | None = None
+    limited: Limited = Limited.NEVER
 
     def choose_who(self, route: Route) -> Who:
         return self.at_agent if route.at_agent and self.at_agent else self.who
 
 
 RULES = {
-    "AgentInstanceService/CreateAgentInstance": Rule(Verb.CREATE, USERS),
+    "AgentInstanceService/CreateAgentInstance": Rule(Verb.CREATE, USERS, limited=Limited.ALWAYS),
     "AgentInstanceService/GetAgentInstance": Rule(Verb.GET, OPERATORS),
     "AgentInstanceService/ListAgentInstances": Rule(Verb.LIST, USERS),
     "AgentInstanceService/SuspendAgentInstance": Rule(Verb.UPDATE, OPERATORS, Needs.NEW_INSTANCE),
@@ -100,17 +113,20 @@ RULES = {
     "CheckpointService/GetCheckpoint": Rule(Verb.GET, OPERATORS),
     "CheckpointService/ListCheckpoints": Rule(Verb.LIST, ONLY_OWNER),
     "CheckpointService/DeleteCheckpoint": Rule(Verb.DELETE, OPERATORS, Needs.NEW_CHECKPOINT),
-    "CheckpointService/ForkAgentInstance": Rule(Verb.CREATE, ONLY_OWNER),
-    "RevisionService/ListRevisions": Rule(Verb.LIST, USERS),
+    "CheckpointService/ForkAgentInstance": Rule(Verb.CREATE, ONLY_OWNER, limited=Limited.ALWAYS),
+    "RevisionService/ListRevisions": Rule(Verb.LIST, USERS, limited=Limited.ALWAYS),
     "RevisionService/ListNamespaces": Rule(None, USERS),  # It leaves out what the caller may not list.
     "RevisionService/UpdateInstance": Rule(Verb.UPDATE, OPERATORS),
-    "A2AService/SendMessage": Rule(Verb.UPDATE, ONLY_OWNER),
-    "A2AService/SendStreamingMessage": Rule(Verb.UPDATE, ONLY_OWNER),
+    # Neither `*` nor `all-creators` grants this verb. `test_approvers.py` tests those who have it.
+    "ApprovalService/ListApprovals": Rule(Verb.APPROVE, APPROVERS),
+    "ApprovalService/DecideApproval": Rule(Verb.APPROVE, APPROVERS),
+    "A2AService/SendMessage": Rule(Verb.UPDATE, ONLY_OWNER, limited=Limited.ALWAYS),
+    "A2AService/SendStreamingMessage": Rule(Verb.UPDATE, ONLY_OWNER, limited=Limited.ALWAYS),
     "A2AService/GetTask": Rule(Verb.GET, ONLY_OWNER),
     "A2AService/SubscribeToTask": Rule(Verb.GET, ONLY_OWNER),
     "A2AService/ListTasks": Rule(Verb.GET, OPERATORS, at_agent=USERS),
     "A2AService/CancelTask": Rule(Verb.UPDATE, OPERATORS, Needs.RUNNING_TASK, at_agent=ONLY_OWNER),
-    "A2AService/GetExtendedAgentCard": Rule(Verb.GET, ONLY_OWNER, at_agent=USERS),
+    "A2AService/GetExtendedAgentCard": Rule(Verb.GET, ONLY_OWNER, at_agent=USERS, limited=Limited.AT_AGENT),
     "A2AService/CreateTaskPushNotificationConfig": Rule(None, NO_PUSH),
     "A2AService/GetTaskPushNotificationConfig": Rule(None, NO_PUSH),
     "A2AService/ListTaskPushNotificationConfigs": Rule(None, NO_PUSH),
@@ -122,13 +138,15 @@ RULES = {
 }
 
 _ENDLESS_TEXT = f"{PRIVATE_TEXT}, and never finish"
+_REFUND_TEXT = f"{PRIVATE_TEXT}, and ask for approval"
 
 
 class Scene:
     """A server, its methods by name, and an instance of the owner's with one task and one checkpoint."""
 
-    def __init__(self, server: Server) -> None:
+    def __init__(self, server: Server, owner: Connection | None = None) -> None:
         self.server = server
+        self.owner = owner or server.owner
         self.methods: dict[str, MethodDescriptor] = {}
         for name in ProtoReflectionDescriptorDatabase(server.owner.channel).get_services():
             service = descriptor_pool.Default().FindServiceByName(name)
@@ -149,7 +167,7 @@ class Scene:
 
     def do(self, name: str, target: Target, **changes: Any) -> Any:
         """Call a method as the owner, and return its response."""
-        reply = self.call(self.server.owner_subject, name, target, **changes)
+        reply = self.owner.call(Route(self.methods[name]), target, **changes)
         assert reply.outcome == "OK", reply
         return json.loads(reply.text)
 
@@ -189,6 +207,8 @@ def open_scene(tmp_path_factory: pytest.TempPathFactory) -> Iterator[OpenScene]:
     repository = commit(tmp_path_factory.mktemp("repository"), EXAMPLE)
 
     async def echo(_engine: EchoEngine, turn: Turn) -> None:
+        if turn.text == _REFUND_TEXT:
+            raise ApprovalRequiredError([ToolCall("1", "refund", {})])
         turn.write(turn.text)
         if turn.text == _ENDLESS_TEXT:
             await asyncio.Event().wait()
@@ -258,9 +278,118 @@ def test_method_needs_its_verb_in_its_namespace(scene: Scene, name: str) -> None
             verb,
             NAMESPACE,
         )
-        if verb is not Verb.LIST:
+        if verb is not Verb.LIST and name != "ApprovalService/ListApprovals":
             named = set(record["target"].split("/"))
             assert named & {AGENT, scene.shared.instance, scene.shared.checkpoint}, route
+
+
+FOR_CREATORS = [name for name, rule in RULES.items() if rule.verb in WILDCARD_VERBS]
+
+
+@pytest.mark.parametrize("name", FOR_CREATORS)
+@pytest.mark.parametrize("allowed", [pytest.param(AGENT, marks=pytest.mark.long), "incident-coordinator"])
+def test_rule_with_agents_limits_only_what_starts_describes_or_talks_to_one(
+    scene: Scene, name: str, allowed: str
+) -> None:
+    rule = RULES[name]
+    server = scene.server
+    for route in list_routes(scene.methods[name]):
+        target = scene.prepare(rule.needs)
+        is_limited = rule.limited is Limited.ALWAYS or (rule.limited is Limited.AT_AGENT and route.at_agent)
+        with server.use_policy({"subjects": [OWNER], "agents": [allowed], "verbs": ["*"]}):
+            if allowed == AGENT or not is_limited:
+                assert server.owner.call(route, target).outcome == "OK", route
+                continue
+            server.read_audit()
+            reply = scene.try_in_vain(server.owner, route, target)
+            (record,) = server.read_audit()
+        assert reply.outcome == "NOT_ALLOWED", route
+        assert f"`{rule.verb}` permission for the agent `{NAMESPACE}/{AGENT}`" in reply.text, route
+        assert (record["call"], record["status"]) == (name, "PERMISSION_DENIED"), route
+
+
+_END_USER = "maria"
+_APPLICATIONS = {"subjects": [OWNER, OTHER], "endUsers": ["*"], "verbs": ["*"]}
+
+
+@pytest.fixture(scope="module")
+def end_users_scene(open_scene: OpenScene) -> Scene:
+    """A scene in which the owner is an end user of the application `OWNER`. It needs `_APPLICATIONS`."""
+    server = open_scene("tokens").server
+    with server.use_policy(_APPLICATIONS):
+        return Scene(server, server.owner.acting_for(_END_USER))
+
+
+@pytest.mark.parametrize("name", FOR_CREATORS)
+def test_end_user_is_an_owner_apart_from_the_application_and_its_other_users(
+    end_users_scene: Scene, name: str
+) -> None:
+    scene = end_users_scene
+    server = scene.server
+    rule = RULES[name]
+    others = [server.owner.acting_for("Maria"), server.users[OTHER].acting_for(_END_USER), server.owner]
+    with server.use_policy(_APPLICATIONS, {"subjects": [OWNER], "verbs": ["*"]}):
+        for route in list_routes(scene.methods[name]):
+            target = scene.prepare(rule.needs)
+            for other in others:
+                reply = other.call(route, target)
+                assert reply.outcome == rule.choose_who(route).other_user, (route, other.headers)
+                for secret in PRIVATE_TEXT, target.instance, target.task, target.checkpoint:
+                    assert not secret or secret not in reply.text, (route, other.headers)
+
+            server.read_audit()
+            assert scene.owner.call(route, target).outcome == "OK", route
+            (record,) = server.read_audit()
+            assert (record["subject"], record["endUser"]) == (OWNER, _END_USER), route
+
+
+@pytest.mark.parametrize("name", [name for name, rule in RULES.items() if rule.verb])
+def test_forgotten_unexpected_or_invalid_end_user_is_refused(end_users_scene: Scene, name: str) -> None:
+    scene = end_users_scene
+    server = scene.server
+    application = {"subjects": [OWNER], "endUsers": [_END_USER], "verbs": ["*", "approve"]}
+    attempts = [
+        (server.owner, "NOT_ALLOWED"),
+        (server.owner.acting_for("unlisted"), "NOT_ALLOWED"),
+        (server.users[OTHER].acting_for(_END_USER), "NOT_ALLOWED"),
+        (server.owner.acting_for(""), "INVALID_REQUEST"),
+    ]
+    with server.use_policy(application, {"subjects": ["*"], "verbs": ["*", "approve"]}):
+        for route in list_routes(scene.methods[name]):
+            for client, outcome in attempts:
+                assert scene.try_in_vain(client, route, scene.shared).outcome == outcome, route
+
+
+_APPROVERS = {"subjects": [OWNER, OTHER], "verbs": ["*", "approve"]}
+_REQUIREMENT = [{"namespaces": [NAMESPACE]}]
+
+
+@pytest.fixture(scope="module")
+def waiting(open_scene: OpenScene) -> Target:
+    """An instance of the owner's with a checkpoint, and then a task that waits for approval."""
+    scene = open_scene("tokens")
+    target = scene.prepare(Needs.NEW_INSTANCE)
+    checkpoint = scene.do("CheckpointService/CreateCheckpoint", target)["checkpoint"]["id"]
+    task = scene.do("A2AService/SendMessage", target, message=message(_REFUND_TEXT))["task"]
+    return replace(target, task=task["id"], checkpoint=checkpoint)
+
+
+@pytest.mark.parametrize("name", [name for name, rule in RULES.items() if "message" in name.lower()])
+def test_creator_approves_by_no_route(scene: Scene, waiting: Target, name: str) -> None:
+    for_context = {"contextId": waiting.instance}
+    with scene.server.use_policy(_APPROVERS, requireApprover=_REQUIREMENT):
+        for route in list_routes(scene.methods[name]):
+            for address in for_context, {"taskId": waiting.task}:
+                reply = scene.try_in_vain(scene.owner, route, waiting, message=message("approve") | address)
+                assert reply.outcome == "APPROVER_REQUIRED", route
+
+
+@pytest.mark.parametrize("name", FOR_CREATORS)
+def test_approver_reaches_no_more_than_another_user(scene: Scene, waiting: Target, name: str) -> None:
+    with scene.server.use_policy(_APPROVERS, requireApprover=_REQUIREMENT):
+        for route in list_routes(scene.methods[name]):
+            reply = scene.try_in_vain(scene.server.users[OTHER], route, waiting)
+            assert reply.outcome == RULES[name].choose_who(route).other_user, route
 
 
 OWNED = [name for name, rule in RULES.items() if rule.who.other_user == "NOT_FOUND"]
@@ -293,6 +422,21 @@ def test_operator_reaches_only_what_the_rule_allows_and_reads_no_conversation(
         assert PRIVATE_TEXT not in reply.text, route
         (record,) = scene.server.read_audit()
         assert (record["subject"], record["owner"]) == (OPERATOR, OWNER), route
+
+
+@pytest.mark.parametrize("name", OWNED)
+def test_operator_reaches_as_much_of_an_end_user_as_of_a_subject(end_users_scene: Scene, name: str) -> None:
+    scene = end_users_scene
+    rule = RULES[name]
+    with scene.server.use_policy(_APPLICATIONS, {"subjects": [OPERATOR], "verbs": ["*", "all-creators"]}):
+        for route in scene.list_grpc_routes(name):
+            target = scene.prepare(rule.needs)
+            reply = scene.server.users[OPERATOR].call(route, target, include_artifacts=True)
+            assert reply.outcome == rule.choose_who(route).operator, route
+            assert PRIVATE_TEXT not in reply.text, route
+            if rule.choose_who(route) == OPERATORS:
+                record = scene.server.read_audit()[-1]
+                assert (record["owner"], record["ownerEndUser"]) == (OWNER, _END_USER), route
 
 
 def test_dry_run_reaches_no_instance_of_another_user(scene: Scene) -> None:
