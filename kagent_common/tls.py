@@ -1,6 +1,10 @@
 """Verify a server's certificate by the same rules in every client, and on every version of Python.
 
 `ssl` is imported on demand, because most runs of kagent-render never use the network.
+
+Python 3.13 changed which CAs it accepts, so we create every TLS context that we can ourselves. The Kubernetes
+client and botocore have no setting for one, so we give the former our own connection class, and override two
+private methods of the latter's HTTP session.
 """
 
 from __future__ import annotations

@@ -21,6 +21,10 @@ gone.
 
 The server cannot rely on Linux's parent-death signal instead: that signal fires when the parent thread exits,
 and does not reach grandchildren. This module must stay single-threaded because it forks.
+
+We do not use multiprocessing's fork server and psutil, because killing the server would then leave orphans: a
+daemon, an agent that runs another program, or a frozen agent. The fork server also cannot preload more
+modules after it has started.
 """
 
 from __future__ import annotations
