@@ -37,6 +37,11 @@ def test_agent_in_a_forbidden_namespace_is_reported_and_audited(company: Company
     assert (line["namespace"], line["status"]) == ("privacy", "PERMISSION_DENIED")
 
 
+def test_mistyped_namespace_is_forbidden_but_the_hint_has_the_agent(company: Company) -> None:
+    company.set_policy(rule("*", subjects=["rep"]))
+    assert f"{NAMESPACE}/{AGENT}" in company.cli("rep", "create", f"typo/{AGENT}").err
+
+
 @pytest.mark.parametrize("name", ["typo", f"{NAMESPACE}/typo", f"{HARNESS}/typo", "Größe/\udcff", "/"])
 def test_missing_agent_is_not_called_forbidden(company: Company, name: str) -> None:
     company.set_policy(rule("*", subjects=["rep"]))
