@@ -120,6 +120,8 @@ def test_ollama_key_goes_only_to_the_api_and_for_a_cloud_model(
     assert [origin for origin, headers in sandbox["reaches"].items() if headers] == receivers
     assert "https://ollama.com:443" in sandbox["reaches"]
     assert "secrets" not in sandbox
+    assert ("FieldIgnored" in str(shop.problems())) == (not receivers)
+    assert "CredentialUnsupported" not in str(shop.problems())
 
 
 @pytest.mark.parametrize("token", [{"actorJwt": JWT}, {"tokenExchange": EXCHANGE}])
