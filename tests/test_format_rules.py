@@ -20,7 +20,7 @@ class _Rules(NamedTuple):
 
 _SOURCES = {
     "kagent_render/common/formats/yaml_writer.py": _Rules(
-        "f8053aa1e0c11040e0e50254d4d539bc335f41701c77324a62b6268a78010889",
+        "f97208a9a10a450d7715fed440b48c7ae37b22bd8336b683fef9160a35910f00",
         "The server writes each lock again, and refuses it if a byte differs. If your edit quotes, escapes or"
         " splits any text differently, the server will refuse locks that users have already committed.",
     ),

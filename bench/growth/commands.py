@@ -57,6 +57,7 @@ APPLY_COMMANDS = (
     "transcript {instance} -o yaml",
     "send {instance} Hello.",
     "chat {instance}",
+    "approvals",
     "suspend {instance}",
     "resume {instance}",
     "update {instance}",
@@ -193,7 +194,7 @@ def _time_tools(repository: Repository, count: int) -> Iterator[tuple[str, float
 
 
 def _time_service(directory: Path, count: int) -> Iterator[tuple[str, float]]:
-    shipped = ShippedSettings(directory)
+    shipped = ShippedSettings(directory, verbs=("*", "approve"))
     with (
         shipped.serve_on(_store(directory), "--repo=repository", "--echo") as server,
         shipped.client(server.address) as client,

@@ -40,7 +40,7 @@ class ShippedSettings:
     `values` has the settings by their names in `Settings`. Add the repository, the store and the backend.
     """
 
-    def __init__(self, directory: Path) -> None:
+    def __init__(self, directory: Path, verbs: Sequence[str] = ("*",)) -> None:
         self._mounts = directory / "mounts"
         self._mounts.mkdir(parents=True)
         self._ca = trustme.CA()
@@ -48,7 +48,7 @@ class ShippedSettings:
         self._ca.cert_pem.write_to_path(self.ca_file)
         self.renew_certificate()
         (self._mounts / "jwks.json").write_bytes(_KEY_SET)
-        policy = {"rules": [{"subjects": ["*"], "namespaces": ["*"], "verbs": ["*"]}]}
+        policy = {"rules": [{"subjects": ["*"], "namespaces": ["*"], "verbs": list(verbs)}]}
         self.token = self.sign_token(CALLER)
         self.headers = {"authorization": f"Bearer {self.token}"}
 

@@ -8,7 +8,7 @@ from kagent_apply.api.gitops.v1alpha1 import revisions_pb2
 
 FIELDS = {
     "Pair": "namespace=1 harness=2 agent_template=3 serving=4 committed=5 commit=6 problem=7 last_failure=8"
-    " capabilities=9 actor_templates=10 cluster_digest=11",
+    " capabilities=9 actor_templates=10 cluster_digest=11 slowdown=12",
     "HarnessCapabilities": "version=1 native_agent_tools=2 max_native_agent_depth=3 dedicated_agent_tools=4"
     " mcp_injection=5 streaming=6 interruption=7 input_required=8 approvals=9 input_modalities=10"
     " output_modalities=11 resume=12 checkpoint=13",

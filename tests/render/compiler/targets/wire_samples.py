@@ -150,6 +150,9 @@ v1("ListActorTemplatesResponse", actor_templates=repeated(nested(1, TEMPLATE)), 
 
 # Actors
 STORAGE = v1("SnapshotStorage", state=enum(1, 2, "SNAPSHOT_STORAGE_STATE_COMPLETED"))
+ATTRIBUTE = v1("AttributeEntry", key=text(1, "cpu"), value=text(2, "avx2"))
+COMPAT = v1("VersionedSandboxCompat", schema_version=text(1, "v1"), attributes=repeated(nested(2, ATTRIBUTE)))
+SANDBOX_RUNTIME = v1("ActorSandboxRuntime", sandbox_class=text(1, "gvisor"), version=nested(2, COMPAT))
 SNAPSHOT = v1(
     "Snapshot",
     generation=int32(2, 5),
@@ -157,6 +160,7 @@ SNAPSHOT = v1(
     fidelity=enum(4, 3, "SNAPSHOT_FIDELITY_MEMORY"),
     actor_template_uid=text(5, "c0ffee"),
     durable_snapshot=nested(7, STORAGE),
+    sandbox_runtime=nested(8, SANDBOX_RUNTIME),
 )
 CRASH = v1("ActorCrash", message=text(1, "out of memory"), crash_time=timestamp(2))
 STATUS = v1(
