@@ -20,8 +20,8 @@ from kagent_runtime.providers.finish_reasons import read_finish_reason
 from kagent_runtime.providers.silence import SilenceTimer
 
 _DONE: Final = re.compile(rb"data: ?\[DONE\]")
-_DOCUMENT: Final = re.compile(rb"\s*[<{]")
-"""Matches the start of a web page or a JSON object. No event stream starts like that."""
+_STREAM_START: Final = re.compile(rb"(\xef\xbb\xbf)?\s*((data|event|id|retry)?:|$)")
+"""Matches how an event stream starts: with a field or a comment, unless it is cut off before either."""
 _WORTH_PARSING: Final = re.compile(rb'[rR]eason"\s*:\s*"|"response\.(in)?complete|"total_?[tT]oken')
 """Matches the few lines of a stream that may have a finish reason or a total."""
 
@@ -90,7 +90,7 @@ async def read_response(response: httpx2.Response) -> AsyncIterator[bytes]:
         yield chunk
     raw.add_event(unfinished)
     # A wrong URL can answer with a web page. The SDK reports that as invalid, which has the better hint.
-    if _DOCUMENT.match(first_chunk) and not raw.has_events:
+    if not raw.has_events and not _STREAM_START.match(first_chunk):
         return
     # An OpenAI-compatible server may mark the end with only a finish reason, or with only `[DONE]`.
     has_ended = raw.is_done or raw.finish_reasons
