@@ -117,9 +117,9 @@ def test_every_failure_is_reported_with_a_fix(
         "backend",
         "router",
     }
-    assert marked("?", done) == {"worker pools", "not checked"}
+    assert marked("?", done) == {"policy", "worker pools", "not checked"}
     assert "patch `preparedrevisions.render.kagent.dev/status`" in done.out
-    assert done.out.count("\n  hint: ") == 9  # The message about the agents includes its fix.
+    assert done.out.count("\n  hint: ") == 10  # The message about the agents includes its fix.
     assert "hunter2" not in done.out + done.err
 
 

@@ -444,7 +444,7 @@ async def test_slow_suspension_delays_no_other_instance(h: Harness) -> None:
     released, suspend = threading.Event(), h.pause_idle(idle_timeout=0.05)
     h.stack.callback(released.set)
     suspend.side_effect = lambda *_: released.wait()
-    await until(lambda: suspend.call_count == 2)
+    await until(lambda: len({call.args[0].id for call in suspend.call_args_list}) == 2)
 
 
 @with_harness

@@ -95,7 +95,7 @@ def test_ca_is_found_by_a_short_path(project: Path, path: str) -> None:
         url = f"https://localhost:{server.server_port}"
         ask(f"{url}/v1", "--mcp=cluster=none", **variables)
         call("tools", "pin", f"--mcp=cluster={url}/mcp", env=variables)
-    assert {request.path.split("/")[1] for request in server.requests} == {"v1", "mcp"}
+    assert {request.path.split("/")[1] for request in server.requests} == {"api", "v1", "mcp"}
 
 
 def test_agent_gets_absolute_paths(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

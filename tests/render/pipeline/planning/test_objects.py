@@ -75,7 +75,7 @@ def test_generated_objects_in_sources_are_ignored(team: Path) -> None:
 def test_rejects_revision_over_size_limit(team: Path) -> None:
     before = tree(team / "rendered")
     edit(team / "lead.yaml", "You lead.", "You decide.")
-    with patch("kagent_render.pipeline.planning.agents._MAX_OBJECT_BYTES", 100):
+    with patch("kagent_render.pipeline.planning.agents._MAX_FILE_BYTES", 100):
         rendered = run("render", "-o", "json", cwd=team)
         checked = run("check", "-o", "json", cwd=team)
     assert tree(team / "rendered") == before
@@ -113,7 +113,7 @@ def test_keep_going_skips_oversized_new_pair(tmp_path: Path) -> None:
     assert run("render", cwd=directory).status == 0
     size = max(map(len, tree(directory / PAIR_DIRECTORY).values()))
     shutil.rmtree(directory / "rendered")
-    with patch("kagent_render.pipeline.planning.agents._MAX_OBJECT_BYTES", size - 1):
+    with patch("kagent_render.pipeline.planning.agents._MAX_FILE_BYTES", size - 1):
         result = run("render", cwd=directory)
         assert result.status == 1
         assert not (directory / "rendered").exists()
