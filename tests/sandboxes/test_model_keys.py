@@ -24,5 +24,6 @@ def test_each_server_receives_only_its_own_key(tmp_path: Path, engine: str) -> N
         return f"https://model-{port}.test:{HTTPS}"
 
     with generate_tree(tmp_path, engine, 4, name_port) as tree, run_cluster(tmp_path, outside) as cluster:
-        cluster.ask(cluster.client.start("lead").instance_id, "Go.")
+        # `ask` would refuse the notice that a scripted server does not answer Ollama's own API.
+        assert "".join(cluster.client.start("lead").stream("Go.")).endswith("Done.")
     tree.check_credentials()
