@@ -63,8 +63,7 @@ def _find_pooling_subjects(policy: AccessPolicy, token_holders: Sequence[Caller]
     callers = list(token_holders)
     for rule in policy.rules:
         callers += [Caller(subject) for subject in rule.subjects]
-    # `*` stands for the namespaces that no rule names.
-    namespaces = {ANY}.union(*(rule.namespaces for rule in policy.rules))
+    namespaces = policy.list_namespaces()
     for caller in set(callers):
         own_rules = [rule for rule in policy.rules if rule.end_users is None and rule.names_subject(caller)]
         for namespace in namespaces:

@@ -106,3 +106,6 @@ def test_lock_of_another_project_counts_if_it_has_the_same_object(
     platform.lock()
     team.lock()
     assert [risk["rule"] for risk in run("diff", "-o", "json", cwd=tmp_path).json["risks"]] == rules
+    # A project that this review does not judge excuses nothing, because the same change could add it.
+    alone = run("diff", "--path", "platform", "-o", "json", cwd=tmp_path)
+    assert [risk["rule"] for risk in alone.json["risks"]] == ["unreviewed"]

@@ -219,6 +219,16 @@ def test_approver_of_another_namespace_reaches_nothing(company: Company) -> None
         client.decide_approval("other", task.context_id, choose(task, refund=True))
 
 
+@pytest.mark.parametrize("who", ["rep", "operator"])
+def test_caller_without_the_verb_is_not_told_that_nothing_waits(company: Company, who: str) -> None:
+    company.start("portal+ann", "call refund")
+    with pytest.raises(RequestError) as refusal:
+        company.client(who).list_approvals()
+    assert refusal.value.reason == "NOT_ALLOWED"
+    line = company.read_audit()[-1]
+    assert (line["subject"], line["verb"], line["status"]) == (who, "approve", "PERMISSION_DENIED")
+
+
 def test_each_call_must_be_decided_once(company: Company) -> None:
     task = company.start("rep", "call refund email")
     one = choose(task, refund=True)

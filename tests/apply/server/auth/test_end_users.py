@@ -74,6 +74,20 @@ def test_forgotten_header_does_not_give_an_empty_list(company: Company, command:
     assert END_USER_HEADER in company.cli("portal", command).err
 
 
+@pytest.mark.parametrize("command", ["list", "revisions", "approvals"])
+def test_header_that_no_rule_accepts_does_not_give_an_empty_list(company: Company, command: str) -> None:
+    company.set_policy(rule("* approve", subjects=["rep"]))
+    refused = company.cli("rep+maria", command)
+    assert refused.status == 1
+    assert "`endUsers`" in refused.err
+    assert company.read_audit()[-1]["status"] == "PERMISSION_DENIED"
+
+
+def test_user_of_a_namespace_without_agents_gets_an_empty_list(company: Company) -> None:
+    company.set_policy(APPLICATIONS | {"namespaces": ["other"]})
+    assert not company.client("portal+maria").list_instances().agent_instances
+
+
 @pytest.mark.parametrize("names", [[b"a", b"b"], [b"a", b"a"], [b"a, b"], [b"x" * 257], ["é".encode()]])
 def test_invalid_header_is_refused_and_audited(company: Company, names: list[bytes]) -> None:
     company.set_policy(APPLICATIONS)
