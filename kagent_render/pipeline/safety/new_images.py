@@ -5,7 +5,7 @@ not after deploying. But `render` runs for every commit and must stay fast. So w
 digests that no lock has yet, and give up after a few seconds.
 
 This is a convenience and not a gate, because one offline render puts the digest into a lock. `verify` checks
-every image. The answer can keep the output from being written, but never changes it.
+every image. The answer can keep an agent's files from being written, but never changes them.
 """
 
 from __future__ import annotations
@@ -15,9 +15,10 @@ from dataclasses import replace
 from functools import partial
 from typing import Final
 
-from kagent_render.common.diagnostics.model import Diagnostic, Severity, deduplicate
+from kagent_render.common.diagnostics.model import Diagnostic, PairRef, Severity
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.fs.output import OutputReader
+from kagent_render.common.values import group_by
 from kagent_render.compiler.lock.inputs import CompiledPair
 from kagent_render.compiler.validate.runtimes import find_image_field
 from kagent_render.manifests.config import RenderConfig
@@ -33,15 +34,15 @@ _PLACEHOLDER: Final = f"@sha256:{'0' * 64}"
 
 def check_new_images(
     project: OpenedProject, config: RenderConfig, preparation: Preparation, options: RunOptions
-) -> list[Diagnostic]:
-    """Return what registries say about the images that no lock has yet. Only a wrong image is an error."""
+) -> dict[PairRef, Diagnostic]:
+    """Return, by agent, what registries say about images that no lock has. Only a wrong image is an error."""
     # A preview runs the installed kagent-runtime, and never the Harness's image.
     if options.offline or config.preview:
-        return []
+        return {}
     agents_by_image = _find_new_images(project, config, preparation)
     if not agents_by_image:
-        return []
-    return deduplicate(_check_images(agents_by_image, config, options.jobs))
+        return {}
+    return _check_images(agents_by_image, config, options.jobs)
 
 
 def _find_new_images(
@@ -77,30 +78,44 @@ def _read_locks(outputs: Sequence[OutputReader]) -> Iterator[bytes]:
 
 def _check_images(
     agents_by_image: Mapping[str, list[CompiledPair]], config: RenderConfig, jobs: int
-) -> Iterator[Diagnostic]:
-    """Report each Harness whose image is wrong or could not be read. Only a wrong image is an error."""
-    # The HTTP client is slow to import, and most renders have no new image.
-    from kagent_common.threads import run_parallel
-    from kagent_render.pipeline.safety.image_labels import check_labels
+) -> dict[PairRef, Diagnostic]:
+    """Return a diagnostic for each agent whose image is wrong or could not be read."""
+    from kagent_common.threads import run_parallel  # Most renders have no new image.
 
     answers = run_parallel([partial(_read_labels, image, config) for image in agents_by_image], jobs)
+    findings = {}
     for agents, answer in zip(agents_by_image.values(), answers, strict=True):
-        for agent in {agent.harness.ref: agent for agent in agents}.values():
-            field = find_image_field(agent.harness, config)
-            # A private registry may answer 404 to a stranger, so no failure proves that the image is wrong.
-            if isinstance(answer, str):
-                note = field.diagnostic(
-                    Reason.PIN_NOT_CHECKED,
-                    f"the image was not checked: {answer}",
-                    hint="run `kagent-render verify` on a machine that can read the image",
-                    severity=Severity.INFO,
-                    sensitive=True,
-                )
-                yield replace(note, transient=True)
-            elif problem := check_labels(field, agent.record.adapter, answer):
-                yield (
-                    problem if problem.is_error else replace(problem, severity=Severity.INFO, transient=True)
-                )
+        for same_harness in group_by(agents, lambda agent: agent.harness.ref).values():
+            problem = _judge_image(same_harness[0], config, answer)
+            if problem is None:
+                continue
+            for agent in same_harness:
+                findings[agent.pair] = problem
+    return findings
+
+
+def _judge_image(
+    agent: CompiledPair, config: RenderConfig, answer: dict[str, str] | str
+) -> Diagnostic | None:
+    """Return an error if the labels are wrong, and a note if they are outdated or could not be read."""
+    # The HTTP client is slow to import, and most renders have no new image.
+    from kagent_render.pipeline.safety.image_labels import check_labels
+
+    field = find_image_field(agent.harness, config)
+    # A private registry may answer 404 to a stranger, so no failure proves that the image is wrong.
+    if isinstance(answer, str):
+        note = field.diagnostic(
+            Reason.PIN_NOT_CHECKED,
+            f"the image was not checked: {answer}",
+            hint="run `kagent-render verify` on a machine that can read the image",
+            severity=Severity.INFO,
+            sensitive=True,
+        )
+        return replace(note, transient=True)
+    problem = check_labels(field, agent.record.adapter, answer)
+    if problem is None or problem.is_error:
+        return problem
+    return replace(problem, severity=Severity.INFO, transient=True)
 
 
 def _read_labels(image: str, config: RenderConfig) -> dict[str, str] | str:

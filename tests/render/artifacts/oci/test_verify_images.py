@@ -252,6 +252,24 @@ def test_commit_stops_for_a_wrong_new_image(with_wrong_image: Path) -> None:
     assert not git(with_wrong_image, "branch", "--list", "deploy")
 
 
+@pytest.mark.parametrize("command", [["render"], ["commit", "--branch", "deploy"]])
+def test_keep_going_holds_back_only_the_agents_of_a_wrong_image(
+    with_wrong_image: Path, publisher: Publisher, command: list[str]
+) -> None:
+    for manifest in list((with_wrong_image / "agents").glob("*.yaml")):
+        text = re.sub(r"namespace: \S+", "namespace: other", manifest.read_text())
+        text = text.replace(f":web@{publisher.digests['web']}", f"@{publisher.digests['1.0.0']}")
+        manifest.with_name(f"other-{manifest.name}").write_text(text)
+    commit_all(with_wrong_image)
+    for _ in range(2):  # The Harness's own lock must not make the image pass for a known one.
+        done = run(*command, "--keep-going", "-o", "json", cwd=with_wrong_image, env=ENVIRONMENT)
+        assert (done.status, [error["reason"] for error in done.errors]) == (1, ["RuntimeMismatch"])
+    if "commit" in command:
+        git(with_wrong_image, "checkout", "deploy")
+    locks = [path for path in tree(with_wrong_image) if path.endswith("revision.lock.yaml")]
+    assert [Path(path).parts[1] for path in locks] == ["other"]
+
+
 def test_image_is_not_new_when_the_output_moves_to_a_branch(with_wrong_image: Path) -> None:
     run("render", "--offline", cwd=with_wrong_image)
     commit_all(with_wrong_image)
