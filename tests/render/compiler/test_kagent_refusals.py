@@ -132,6 +132,11 @@ def test_workspace_of_an_own_image(shop: KagentShop) -> None:
     assert refused("spec.workspace.repositories[0]")[0] in shop.problems()
 
 
+def test_tool_that_is_listed_with_and_without_approval(shop: KagentShop) -> None:
+    shop.inline["tools"] = [bind("refund"), bind("refund", requireApproval=True)]
+    assert shop.problems() == [("error", "NameInvalid", f"{INLINE}.tools[1].mcp.tools[0]")]
+
+
 @pytest.mark.parametrize(
     ("tools", "field"),
     [

@@ -131,6 +131,13 @@ def test_directories_never_stand_in_for_branches(repo: Teams, args: tuple[str, .
 
 
 @pytest.mark.parametrize("repo", LAYOUTS[:1], indirect=True)
+@pytest.mark.parametrize("args", [("envs/production", "envs/typo"), ("./envs/typo", "./envs/staging")])
+def test_mistyped_environment_is_named(repo: Teams, args: tuple[str, ...]) -> None:
+    result = compare(repo.path, *args)
+    assert (result.status, "envs/typo`" in result.err, "git fetch" in result.err) == (2, True, False)
+
+
+@pytest.mark.parametrize("repo", LAYOUTS[:1], indirect=True)
 def test_branches_win_over_directories(repo: Teams) -> None:
     git(repo.path, "branch", "production")
     repo.write({"teams/billing/base/prompt.md": "Apologize.\n"})
