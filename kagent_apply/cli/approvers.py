@@ -34,7 +34,7 @@ def approvals(context: ClientContext, instance_id: str | None, answer: str | Non
 
     \b
       approve CALL...        approve these calls, and deny the instance's others
-      deny CALL... [REASON]  deny all of the instance's calls
+      deny CALL... [REASON]  deny the instance's calls, all of which you must name
 
     \b
     Example:
@@ -57,8 +57,8 @@ def _choose_request(requests: Sequence[Approval], instance_id: str) -> Approval:
     if not matches:
         raise RequestError(
             f"no request that you may decide matches `{printable(instance_id)}` (NOT_FOUND)",
-            "give the instance's ID, as `kagent-apply approvals` lists it; you need the verb `approve`, and"
-            " cannot decide your own requests",
+            "run `kagent-apply approvals`, which leaves out your own requests, those that someone has"
+            " decided, and those of suspended instances",
             code="NOT_FOUND",
             reason="INSTANCE_NOT_FOUND",
         )
@@ -80,7 +80,7 @@ def _decide(context: ClientContext, request: Approval, answer: str) -> None:
     if not decisions or not names_calls(answer, calls):
         ids = printable(" ".join(call.id for call in calls))
         raise ConfigError(
-            "the answer does not name the calls that are waiting",
+            "the answer must be `approve` with only IDs of waiting calls, or `deny` with all of their IDs",
             f"read them with `kagent-apply approvals {request.agent_instance_id}`, then answer"
             f" `approve {ids}` or `deny {ids} [REASON]`",
         )

@@ -30,20 +30,25 @@ def check_policy(settings: Settings, served_namespaces: Set[str]) -> Diagnoses:
             " share their conversations whenever it omits the header",
             "remove the subject from that rule, and give the application's own work another subject",
         )
-    yield from _check_requirements(policy.current(), served_namespaces)
+    yield from _check_namespaces(policy.current(), served_namespaces)
 
 
-def _check_requirements(policy: AccessPolicy, served_namespaces: Set[str]) -> Diagnoses:
-    """Report each namespace in `requireApprover` that has no agent. A mistyped one protects nothing."""
-    required: set[str] = set()
+def _check_namespaces(policy: AccessPolicy, served_namespaces: Set[str]) -> Diagnoses:
+    """Report each namespace without agents that a protection names. A mistyped one protects nothing."""
+    protected: set[tuple[str, str]] = set()
     for requirement in policy.requirements:
-        required |= requirement.namespaces - {ANY}
-    for namespace in sorted(required - served_namespaces):
-        yield Diagnosis(
-            "failed",
-            f"`requireApprover` names the namespace `{namespace}`, in which no agent was found",
-            "check its spelling in the `--policy` file",
-        )
+        protected.update(("`requireApprover`", namespace) for namespace in requirement.namespaces)
+    # In the namespace that was meant, a rule for a group could let the application in without its user.
+    for rule in policy.rules:
+        if rule.end_users is not None:
+            protected.update(("a rule with `endUsers`", namespace) for namespace in rule.namespaces)
+    for protection, namespace in sorted(protected):
+        if namespace != ANY and namespace not in served_namespaces:
+            yield Diagnosis(
+                "failed",
+                f"{protection} names the namespace `{namespace}`, in which no agent was found",
+                "check its spelling in the `--policy` file",
+            )
 
 
 def _ignore(_warning: str) -> None:

@@ -24,6 +24,12 @@ APPROVER_REQUIRED: Final = partial(
     "someone else must approve this tool call",
     "the task keeps waiting; ask an approver to run `kagent-apply approvals`, or deny the call",
 )
+_DENIAL_NOT_RECORDED: Final = partial(
+    RefusedError,
+    RpcReason.APPROVER_REQUIRED,
+    "someone else must approve a call that you approved, so your denial was not recorded either",
+    "an approver can still let every waiting call run; to prevent that, deny them all",
+)
 
 
 def needs_approver(authorizer: Authorizer, namespace: str, calls: Sequence[ToolCall]) -> bool:
@@ -39,8 +45,12 @@ def check_creators_answer(
         return  # The agent has asked an ordinary question.
     # The runtime reads an answer with the same function, so no form of approval gets past this one.
     approved = [decision.call for decision in read_decisions(answer, waiting) if decision.approved]
-    if needs_approver(authorizer, namespace, approved):
-        raise APPROVER_REQUIRED()
+    if not needs_approver(authorizer, namespace, approved):
+        return
+    # We store no part of an answer, so the creator must not believe that a denied call has been stopped.
+    if len(approved) < len(waiting):
+        raise _DENIAL_NOT_RECORDED()
+    raise APPROVER_REQUIRED()
 
 
 def is_second_person(approver: Owner, creator: Owner, oidc_prefix: str) -> bool:

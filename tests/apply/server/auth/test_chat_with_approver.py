@@ -70,6 +70,31 @@ def test_prompt_waits_instead_of_asking_again(
     assert capsys.readouterr().out == "refund=False too much\n"
 
 
+@pytest.mark.usefixtures("task")
+def test_prompt_asks_again_if_a_denial_was_not_recorded(
+    company: Company, capsys: pytest.CaptureFixture[str]
+) -> None:
+    batch = company.start("rep", "call refund email")
+    answers = iter([(True, False), (False, False)])
+
+    def ask(calls: Sequence[ToolCall]) -> list[Decision]:
+        return [Decision(call, approved) for call, approved in zip(calls, next(answers), strict=True)]
+
+    assert answer_prompt(company, batch, ask).status.state == TASK_STATE_COMPLETED
+    shown = capsys.readouterr()
+    assert shown.out == "refund=False email=False\n"
+    assert "your denial was not recorded" in shown.err
+
+
+@pytest.mark.usefixtures("task")
+def test_piped_chat_does_not_wait_with_a_denial_that_was_not_recorded(company: Company) -> None:
+    batch = company.start("rep", "call refund email")
+    refund, _ = pending_calls(batch.status)
+    done = company.cli("rep", "chat", batch.context_id, stdin=f"approve {refund.id}\ndeny\n".encode())
+    assert (done.status, done.out) == (1, "refund=False email=False\n")
+    assert "your denial was not recorded" in done.err
+
+
 def test_prompt_says_that_the_approver_was_faster(
     company: Company, task: Task, capsys: pytest.CaptureFixture[str]
 ) -> None:

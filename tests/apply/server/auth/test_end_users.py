@@ -172,3 +172,9 @@ def test_doctor_reports_an_application_that_may_omit_the_header(
     company.set_policy(rule("*", endUsers=["*"], **application), rule("*", **other))
     findings = list(check_policy(company.settings, {NAMESPACE}))
     assert ["`portal`" in finding.message for finding in findings] == ([True] if is_reported else [])
+
+
+def test_doctor_reports_a_mistyped_namespace_that_lets_users_be_pooled(company: Company) -> None:
+    company.set_policy(APPLICATIONS | {"namespaces": ["agent-taem"]}, rule("*", groups=["support"]))
+    (finding,) = check_policy(company.settings, {NAMESPACE})
+    assert (finding.outcome, "`agent-taem`" in finding.message) == ("failed", True)
