@@ -54,7 +54,7 @@ def choose_hint(document: Document, model: type[StrictModel], spec: Any, problem
 
 
 def _suggest_remote_server(document: Document, problem: FieldProblem) -> str | None:
-    """Recognize a binding of an MCPServer, which kagent 1.0 cannot use."""
+    """Recognize a binding of an MCPServer, which kagent 1.x cannot use."""
     reference = get_field(document.value, *problem.field[:-1])
     if problem.field[-2:] != ("server", "kind") or get_field(reference, "kind") != "MCPServer":
         return None

@@ -99,14 +99,15 @@ def _list_bound_tools(member: AgentConfiguration) -> Iterator[_Tool]:
 
 def _report(tool: _Tool, other: _Tool, *, is_certain: bool) -> Diagnostic:
     assert tool.field is not None, "the runtime's own tools come first, and differ from each other"
-    message = (
-        f"the agent has `{tool.name}` twice, as {tool.origin} and as {other.origin}, so kagent's runtime"
-        " fails every request"
-    )
+    cause = f"the agent has `{tool.name}` twice, as {tool.origin} and as {other.origin}"
+    if tool.origin == other.origin:
+        cause = f"the agent has {tool.origin} twice"
+    message = f"{cause}, so kagent's runtime fails every request"
     hint = "list the tools that the agent needs, each in only one entry"
     if other.field is None:
         hint = f"list the tools that the agent needs without `{tool.name}`, or rename it"
     if is_certain:
         return tool.field.diagnostic(Reason.NAME_INVALID, message, hint=hint)
     hint += "; if your installation or image avoids the clash, add this warning to `spec.accept`"
-    return tool.field.diagnostic(Reason.REFUSED_BY_KAGENT, message, hint=hint, severity=Severity.WARNING)
+    # This is no refusal: kagent applies the agent, so its previous version does not keep running.
+    return tool.field.diagnostic(Reason.NAME_INVALID, message, hint=hint, severity=Severity.WARNING)

@@ -19,12 +19,12 @@ from kagent_render.compiler.adapters.base import parse_number
 from kagent_render.compiler.bundles.controller_hosts import list_collectors, list_model_urls
 from kagent_render.compiler.bundles.credentials import policy_headers
 from kagent_render.compiler.model.bundle import AgentConfiguration, Bundle
-from kagent_render.compiler.model.connections import ResolvedModel
+from kagent_render.compiler.model.connections import ResolvedModel, ResolvedServer
 from kagent_render.compiler.model.env import Provenance
 from kagent_render.compiler.resolve.output_schema import walk_schemas
 from kagent_render.manifests.hub import Harness
 from kagent_render.manifests.providers import PROVIDERS
-from kagent_render.revision.terms import Variant
+from kagent_render.revision.terms import SecretKeyRef, Variant
 
 TIMEOUT_VARIABLES: Final = ("KAGENT_IDLE_TIMEOUT", "KAGENT_DRAIN_TIMEOUT")
 """The variables that the controller adds to every sandbox since kagent 1.1."""
@@ -69,10 +69,12 @@ def refuse(field: Provenance, what: str, hint: str) -> Diagnostic:
 
 def find_refusals(bundle: Bundle) -> Iterator[Diagnostic]:
     """Yield a warning for each field of a sandbox that kagent refuses."""
-    yield from _check_harness(bundle.harness)
+    yield from check_harness(bundle.harness)
     yield from _check_sub_agents(bundle)
     for provider in bundle.providers:
         yield from _check_model(provider, bundle.harness.variant)
+    for tool in bundle.mcp_tools:
+        yield from _check_server(tool.server, bundle.harness.variant)
     yield from _check_output_schema(bundle.agent)
     yield from _check_forwarded_tokens(bundle)
     for url in (*list_model_urls(bundle), *list_collectors(bundle.harness)):
@@ -81,7 +83,8 @@ def find_refusals(bundle: Bundle) -> Iterator[Diagnostic]:
             yield refuse(url.field, "this URL, because it cannot make an egress rule for its host", hint)
 
 
-def _check_harness(harness: Harness) -> Iterator[Diagnostic]:
+def check_harness(harness: Harness) -> Iterator[Diagnostic]:
+    """Yield a warning for each field of a Harness that kagent refuses, whichever agent uses it."""
     spec = Provenance(harness.document, ("spec",))
     for name in ("command", "args"):
         words = get_field(harness.spec, "workload", name)
@@ -136,6 +139,28 @@ def _check_model(provider: ResolvedModel, variant: Variant) -> Iterator[Diagnost
     has_query = variant is Variant.CLAUDE and "?" in url
     if has_query or (variant in _CLI_VARIANTS and "#" in url):
         yield refuse(block.child("baseUrl"), f"this URL on a `{variant}` Harness", "end it after its path")
+    elif provider.model.spec.get("apiKeySecret") and _has_fragment(url):
+        yield refuse(block.child("baseUrl"), "a `#` in a URL that gets a Secret", "end the URL before it")
+
+
+def _check_server(resolved: ResolvedServer, variant: Variant) -> Iterator[Diagnostic]:
+    spec = Provenance(resolved.server.document, ("spec",))
+    if _has_fragment(resolved.server.url):
+        gets_secret = any(isinstance(value, SecretKeyRef) for _, value in resolved.headers)
+        if gets_secret or variant in _CLI_VARIANTS:
+            yield refuse(spec.child("url"), "a `#` in this server's URL", "end the URL before it")
+    if variant not in _CLI_VARIANTS:
+        return
+    names = set()
+    for index, (name, _) in enumerate(resolved.headers):
+        if name in names:
+            what = f"a repeated header on a `{variant}` Harness"
+            yield refuse(spec.child("headersFrom", index, "name"), what, "remove one of the entries")
+        names.add(name)
+
+
+def _has_fragment(url: str) -> bool:
+    return bool(url.partition("#")[2])
 
 
 def _check_output_schema(agent: AgentConfiguration) -> Iterator[Diagnostic]:

@@ -97,7 +97,7 @@ def report_literal(document: Document, field: FieldPath) -> Diagnostic:
     """Return the warning about a credential in a file, or the error about one from standard input."""
     kind = document.ref.kind
     if kind == "Harness" and document.ref.group == KAGENT_V1_GROUP:
-        kind = "EgressPolicy"  # A kagent 1.0 Harness cannot refer to Secrets.
+        kind = "EgressPolicy"  # A kagent 1.x Harness cannot refer to Secrets.
     hint = _HINTS.get(kind, "move the value to a Secret and refer to it by name")
     is_url = kind == "RemoteMCPServer" and field == ("spec", "url")
     if is_url:  # A URL cannot come from a Secret.

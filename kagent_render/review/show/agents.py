@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from kagent_render.common.diagnostics.model import deduplicate
+from kagent_render.common.diagnostics.model import Diagnostic, Severity, deduplicate
 from kagent_render.common.diagnostics.printable import printable
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.diagnostics.wording import suggest_sorted_name
@@ -71,9 +71,16 @@ class Selection:
         found = [item for item in preparation.all_diagnostics if item.pair is None] if preparation else []
         for agent in self.agents:
             found += agent.result.diagnostics
-        # Without this warning, the list of agents would look complete.
-        errors = [item for item in found if item.is_error or item.reason is Reason.AGENT_NOT_COMPILED]
+        errors = [item for item in found if item.is_error or _contradicts_description(item)]
         return ProjectReport(opened, deduplicate([*opened.diagnostics, *errors]))
+
+
+def _contradicts_description(diagnostic: Diagnostic) -> bool:
+    """Return whether, without this, the list of agents would look complete, or a broken agent healthy."""
+    if diagnostic.reason is Reason.AGENT_NOT_COMPILED:
+        return True
+    is_about_kagent = diagnostic.reason in (Reason.REFUSED_BY_KAGENT, Reason.NAME_INVALID)
+    return is_about_kagent and diagnostic.severity is Severity.WARNING
 
 
 def select_agents(arguments: Sequence[str], options: RunOptions, progress: Progress) -> list[Selection]:

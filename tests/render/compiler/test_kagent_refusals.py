@@ -126,6 +126,61 @@ def test_policy_credential_for_the_host_of_a_model(shop: KagentShop, settings: A
     assert shop.problems() == refused("spec.destinations[0].rules[0]")
 
 
+SECRET_REF = {"name": "X-Key", "valueFrom": {"type": "Secret", "name": "orders", "key": "token"}}
+FIXED = {"name": "X-Team", "value": "a"}
+
+
+@pytest.mark.parametrize(
+    ("engine", "settings", "fields"),
+    [
+        ("kagent", {"url": "https://orders.example.com/#x"}, []),
+        ("kagent", {"url": "https://orders.example.com/#x", "headersFrom": [SECRET_REF]}, ["spec.url"]),
+        ("codex", {"url": "https://orders.example.com/#x"}, ["spec.url"]),
+        ("claude", {"headersFrom": [FIXED, FIXED]}, ["spec.headersFrom[1].name"]),
+        ("kagent", {"tokenPassthrough": True, "headersFrom": [FIXED]}, []),
+    ],
+)
+def test_server(shop: KagentShop, engine: str, settings: Any, fields: list[str]) -> None:
+    shop.use_engine(engine)
+    shop.inline["tools"] = [bind()]
+    shop.server.update(settings)
+    refusals = [field for _, reason, field in shop.problems() if reason == "RefusedByKagent"]
+    assert refusals == fields
+
+
+def test_fragment_in_the_url_of_a_model_with_a_key(shop: KagentShop) -> None:
+    shop.model["openAI"] = {"baseUrl": "https://llm.example.com/v1#x"}
+    assert shop.problems() == refused("spec.openAI.baseUrl")
+
+
+@pytest.mark.parametrize(
+    ("provider", "header", "is_refused"),
+    [
+        ("OpenAI", "Authorization", True),
+        ("Anthropic", "X-Api-Key", True),
+        ("Anthropic", "Authorization", False),
+    ],
+)
+def test_header_that_the_callers_token_replaces(
+    shop: KagentShop, provider: str, header: str, is_refused: bool
+) -> None:
+    del shop.model["apiKeySecret"], shop.model["apiKeySecretKey"]
+    shop.model.update(provider=provider, tokenPassthrough=True, defaultHeaders={header: "x"})
+    assert (refused(f"spec.defaultHeaders.{header}")[0] in shop.problems()) is is_refused
+
+
+def test_harness_without_an_agent(shop: KagentShop) -> None:
+    shop.add("Harness", "spare", **shop.harness, resources={"cpu": 0.5})
+    assert shop.problems() == refused("spec.resources.cpu")
+
+
+def test_show_does_not_present_a_refused_agent_as_healthy(shop: KagentShop) -> None:
+    shop.model["openAI"] = {"temperature": "2.5"}
+    shop.lock()
+    shown = shop.run("show")
+    assert (shown.status, "RefusedByKagent" in shown.err) == (0, True)
+
+
 def test_workspace_of_an_own_image(shop: KagentShop) -> None:
     shop.use_engine("byo")
     shop.agent["workspace"] = {"repositories": [{"url": "https://git.example.com/a.git", "ref": "1" * 40}]}
@@ -149,13 +204,13 @@ def test_clash_is_an_error_only_for_the_image_that_we_know(shop: KagentShop, too
     shop.inline["tools"] = tools
     assert shop.problems() == [("error", "NameInvalid", f"{INLINE}.{field}")]
     shop.harness["workload"] = {"image": IMAGE}
-    assert shop.problems() == refused(f"{INLINE}.{field}")
+    assert shop.problems() == [("warning", "NameInvalid", f"{INLINE}.{field}")]
 
 
 def test_clash_in_a_sub_agent_with_a_tool_that_can_be_turned_off(shop: KagentShop) -> None:
     shop.add_template("stock", systemPrompt="Count.", tools=[bind("bash")])
     shop.inline["tools"] = [sub_agent("stock")]
-    assert shop.problems() == refused("spec.tools[0].mcp.tools[0]")
+    assert shop.problems() == [("warning", "NameInvalid", "spec.tools[0].mcp.tools[0]")]
 
 
 def test_clash_between_the_pins_of_two_servers(shop: KagentShop) -> None:

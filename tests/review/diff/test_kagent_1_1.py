@@ -98,3 +98,24 @@ def test_change_of_an_immutable_field_is_refused(shop: KagentShop) -> None:
     review = shop.run("diff").out
     assert "refuses a change of an Agent's harnessRef" in review
     assert REFUSED in review
+
+
+def test_clash_that_kagent_applies_is_not_called_a_refusal(shop: KagentShop) -> None:
+    shop.commit()
+    shop.inline["tools"] = [{"mcp": {"server": SERVER, "tools": ["bash"], "requireApproval": True}}]
+    verdict = shop.review().out.splitlines()[0]
+    assert ("1 agent may fail every request" in verdict, REFUSED in verdict) == (True, False)
+
+
+@pytest.mark.parametrize(("edit", "is_refused"), [("engine", True), ("resources", False)])
+def test_harness_without_an_agent_is_reviewed(shop: KagentShop, edit: str, is_refused: bool) -> None:
+    shop.add("Harness", "spare", **shop.harness)
+    shop.commit()
+    spare = shop.objects["Harness-spare"]["spec"]
+    if edit == "engine":
+        spare["codex"] = spare.pop("kagent")
+    else:
+        spare["resources"] = {"cpu": "2"}
+    review = shop.review()
+    assert ("refuses a change of a Harness's engine" in review.out) is is_refused
+    assert (review.status, "not reviewed" in review.out) == (0, False)

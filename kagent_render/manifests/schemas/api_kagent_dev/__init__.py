@@ -1,1 +1,1 @@
-"""`api.kagent.dev/v1alpha3`, the API of kagent 1.0. New fields belong here."""
+"""`api.kagent.dev/v1alpha3`, the API of kagent 1.x. New fields belong here."""

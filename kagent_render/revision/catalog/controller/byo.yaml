@@ -7,7 +7,7 @@ spec:
   adapter: byo
   runtime:
     name: the byo runtime of kagent
-    version: "1.0"
+    version: "1.x"
   images: []
   default: true
   capabilities:

@@ -7,7 +7,7 @@ spec:
   adapter: claude
   runtime:
     name: the claude runtime of kagent
-    version: "1.0"
+    version: "1.x"
   images: []
   default: true
   capabilities:

@@ -7,7 +7,7 @@ spec:
   adapter: codex
   runtime:
     name: the codex runtime of kagent
-    version: "1.0"
+    version: "1.x"
   images: []
   default: true
   capabilities:

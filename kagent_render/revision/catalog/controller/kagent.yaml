@@ -7,7 +7,7 @@ spec:
   adapter: python
   runtime:
     name: the kagent runtime of kagent
-    version: "1.0"
+    version: "1.x"
   images: []
   default: true
   capabilities:
