@@ -79,6 +79,10 @@ LAYOUTS: dict[str, tuple[Files, list[str]]] = {
         },
         ["base", "eu/a.yaml", "eu/kustomization.yaml"],
     ),
+    "archive that seems to name the agents": (
+        {"a.sh": INSTALL, "agents/charts/a-1.0.0.tgz": "\x1f .. "},
+        ["a.sh"],
+    ),
     "wildcard in a name": ({"[a].sh": INSTALL}, ["[[]a].sh"]),
     "too many": ({f"apps/{number}/a.sh": INSTALL for number in range(21)}, ["apps"]),
 }
