@@ -2,7 +2,7 @@
 
 If a `claude` Harness names an image that has only the `python` engine, the user should hear of it now, and
 not after deploying. But `render` runs for every commit and must stay fast. So we ask the registry only about
-digests that no lock has yet, and give up after a few seconds.
+digests that no lock has yet with that engine, and give up after a few seconds.
 
 This is a convenience and not a gate, because one offline render puts the digest into a lock. `verify` checks
 every image. The answer can keep an agent's files from being written, but never changes them.
@@ -13,7 +13,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
-from typing import Final
+from typing import Final, NamedTuple
 
 from kagent_render.common.diagnostics.model import Diagnostic, PairRef, Severity
 from kagent_render.common.diagnostics.reasons import Reason
@@ -30,6 +30,22 @@ from kagent_render.pipeline.output.sync import MAX_LOCK_BYTES, find_locks
 
 _TIMEOUT_SECONDS: Final = 3
 _PLACEHOLDER: Final = f"@sha256:{'0' * 64}"
+
+
+class _ImageUse(NamedTuple):
+    """An image, and the capability record that says which engine it must have.
+
+    The lock of a `python` agent does not show that the same image also has the engine `claude`.
+    """
+
+    image: str
+    record: str
+
+    def is_in(self, lock: bytes) -> bool:
+        # Searching is much faster than parsing, and also works on a lock with merge conflicts.
+        if self.image.rpartition("@")[2].encode() not in lock:
+            return False
+        return f"  runtime: {self.record}".encode() in lock.splitlines()
 
 
 def check_new_images(
@@ -49,24 +65,22 @@ def _find_new_images(
     project: OpenedProject, config: RenderConfig, preparation: Preparation
 ) -> dict[str, list[CompiledPair]]:
     """Return each image that should be kagent-runtime and is in no lock, with the agents that use it."""
-    agents_by_image: dict[str, list[CompiledPair]] = {}
+    unchecked: dict[_ImageUse, list[CompiledPair]] = {}
     for outcome in preparation.pairs:
         agent, image = outcome.compiled, outcome.lock.image if outcome.lock else ""
         if agent and agent.record.is_kagent_runtime and image and not image.endswith(_PLACEHOLDER):
-            agents_by_image.setdefault(image, []).append(agent)
-    if not agents_by_image:
+            unchecked.setdefault(_ImageUse(image, agent.record.name), []).append(agent)
+    if not unchecked:
         return {}
     # An image does not become new when the output moves to a branch, so earlier locks count too.
     with open_outputs(project, config.output) as outputs:
         for lock in _read_locks(outputs):
-            # Searching is much faster than parsing, and also works on a lock with merge conflicts.
-            agents_by_image = {
-                image: agents
-                for image, agents in agents_by_image.items()
-                if image.rpartition("@")[2].encode() not in lock
-            }
-            if not agents_by_image:
+            unchecked = {use: agents for use, agents in unchecked.items() if not use.is_in(lock)}
+            if not unchecked:
                 break
+    agents_by_image: dict[str, list[CompiledPair]] = {}
+    for use, agents in unchecked.items():
+        agents_by_image.setdefault(use.image, []).extend(agents)
     return agents_by_image
 
 

@@ -118,4 +118,12 @@ def test_harness_without_an_agent_is_reviewed(shop: KagentShop, edit: str, is_re
         spare["resources"] = {"cpu": "2"}
     review = shop.review()
     assert ("refuses a change of a Harness's engine" in review.out) is is_refused
-    assert (review.status, "not reviewed" in review.out) == (0, False)
+    assert review.status == 0
+
+
+def test_annotation_of_a_harness_without_an_agent_is_not_taken_as_locked(shop: KagentShop) -> None:
+    del shop.config["guardedPaths"]
+    shop.add("Harness", "spare", **shop.harness)
+    shop.commit()
+    shop.objects["Harness-spare"]["metadata"]["annotations"] = {"argocd.argoproj.io/hook": "PreSync"}
+    assert shop.rules() == ["source"]

@@ -270,6 +270,15 @@ def test_keep_going_holds_back_only_the_agents_of_a_wrong_image(
     assert [Path(path).parts[1] for path in locks] == ["other"]
 
 
+def test_lock_of_one_engine_does_not_vouch_for_another(project: Path, publisher: Publisher) -> None:
+    use_image(project, f"{publisher.server.host}/runtime@{publisher.digests['1.0.0']}")
+    assert run("render", cwd=project).status == 0
+    edit(project / "agents/python-runtime.yaml", "python: {}", "claude: {}")
+    edit(project / "agents/assistant.yaml", "provider: OpenAI", "provider: Anthropic")
+    done = run("render", "-o", "json", cwd=project)
+    assert (done.status, [error["reason"] for error in done.errors]) == (1, ["RuntimeMismatch"])
+
+
 def test_image_is_not_new_when_the_output_moves_to_a_branch(with_wrong_image: Path) -> None:
     run("render", "--offline", cwd=with_wrong_image)
     commit_all(with_wrong_image)
