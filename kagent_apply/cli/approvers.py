@@ -57,8 +57,8 @@ def _choose_request(requests: Sequence[Approval], instance_id: str) -> Approval:
     if not matches:
         raise RequestError(
             f"no request that you may decide matches `{printable(instance_id)}` (NOT_FOUND)",
-            "run `kagent-apply approvals`, which leaves out your own requests, those that someone has"
-            " decided, and those of suspended instances",
+            "run `kagent-apply approvals` to see what you may decide; you cannot decide your own requests,"
+            " decided ones, or those of a suspended or withdrawn instance",
             code="NOT_FOUND",
             reason="INSTANCE_NOT_FOUND",
         )
@@ -80,7 +80,7 @@ def _decide(context: ClientContext, request: Approval, answer: str) -> None:
     if not decisions or not names_calls(answer, calls):
         ids = printable(" ".join(call.id for call in calls))
         raise ConfigError(
-            "the answer must be `approve` with only IDs of waiting calls, or `deny` with all of their IDs",
+            "the answer must name waiting calls: `approve` takes only their IDs, and `deny` needs them all",
             f"read them with `kagent-apply approvals {request.agent_instance_id}`, then answer"
             f" `approve {ids}` or `deny {ids} [REASON]`",
         )

@@ -27,7 +27,7 @@ APPROVER_REQUIRED: Final = partial(
 _DENIAL_NOT_RECORDED: Final = partial(
     RefusedError,
     RpcReason.APPROVER_REQUIRED,
-    "someone else must approve a call that you approved, so your denial was not recorded either",
+    "your answer was not recorded, not even its denials, because someone else must approve one of the calls",
     "an approver can still let every waiting call run; to prevent that, deny them all",
 )
 

@@ -101,7 +101,7 @@ def _report(tool: _Tool, other: _Tool, *, is_certain: bool) -> Diagnostic:
     assert tool.field is not None, "the runtime's own tools come first, and differ from each other"
     cause = f"the agent has `{tool.name}` twice, as {tool.origin} and as {other.origin}"
     if tool.origin == other.origin:
-        cause = f"the agent has {tool.origin} twice"
+        cause = f"{tool.origin} appears twice"
     message = f"{cause}, so kagent's runtime fails every request"
     hint = "list the tools that the agent needs, each in only one entry"
     if other.field is None:

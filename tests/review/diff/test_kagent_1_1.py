@@ -105,6 +105,9 @@ def test_clash_that_kagent_applies_is_not_called_a_refusal(shop: KagentShop) -> 
     shop.inline["tools"] = [{"mcp": {"server": SERVER, "tools": ["bash"], "requireApproval": True}}]
     verdict = shop.review().out.splitlines()[0]
     assert ("1 agent may fail every request" in verdict, REFUSED in verdict) == (True, False)
+    shop.commit()
+    shop.inline["systemPrompt"] = "Be kind."
+    assert "1 agent may fail every request" in shop.review().out
 
 
 @pytest.mark.parametrize(("edit", "is_refused"), [("engine", True), ("resources", False)])

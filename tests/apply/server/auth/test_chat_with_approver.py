@@ -83,7 +83,7 @@ def test_prompt_asks_again_if_a_denial_was_not_recorded(
     assert answer_prompt(company, batch, ask).status.state == TASK_STATE_COMPLETED
     shown = capsys.readouterr()
     assert shown.out == "refund=False email=False\n"
-    assert "your denial was not recorded" in shown.err
+    assert "not even its denials" in shown.err
 
 
 @pytest.mark.usefixtures("task")
@@ -92,7 +92,7 @@ def test_piped_chat_does_not_wait_with_a_denial_that_was_not_recorded(company: C
     refund, _ = pending_calls(batch.status)
     done = company.cli("rep", "chat", batch.context_id, stdin=f"approve {refund.id}\ndeny\n".encode())
     assert (done.status, done.out) == (1, "refund=False email=False\n")
-    assert "your denial was not recorded" in done.err
+    assert "not even its denials" in done.err
 
 
 def test_prompt_says_that_the_approver_was_faster(
