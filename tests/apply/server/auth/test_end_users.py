@@ -59,6 +59,17 @@ def test_short_name_finds_only_the_users_own_instance(company: Company) -> None:
         assert "NOT_FOUND" in company.cli("portal+joao", "send", name, "Olá").err
 
 
+@pytest.mark.parametrize("application", [{"subjects": ["portal"]}, {"groups": ["support"]}])
+def test_rule_accepts_only_the_users_that_it_lists(
+    company: Company, application: dict[str, list[str]]
+) -> None:
+    company.set_policy(rule("*", endUsers=["maria"], **application))
+    assert company.start("portal+maria").id
+    with pytest.raises(RequestError) as refusal:
+        company.start("portal+noah")
+    assert refusal.value.reason == "NOT_ALLOWED"
+
+
 def test_forgotten_header_is_named_as_the_cause(company: Company) -> None:
     company.set_policy(APPLICATIONS, rule("*", groups=["support"]))
     with pytest.raises(RequestError) as refusal:
