@@ -7,6 +7,7 @@ from typing import Any
 
 import pytest
 
+from kagent_render.review.locks.sandboxes import WHILE_PREPARING
 from tests.render.shop import SECRET_HEADER, SERVER, KagentShop, sub_agent
 
 ORIGIN = "https://git.example.com"
@@ -130,3 +131,37 @@ def test_annotation_of_a_harness_without_an_agent_is_not_taken_as_locked(shop: K
     shop.commit()
     shop.objects["Harness-spare"]["metadata"]["annotations"] = {"argocd.argoproj.io/hook": "PreSync"}
     assert shop.rules() == ["source"]
+
+
+@pytest.mark.parametrize(
+    ("source", "credential"),
+    [
+        (
+            {"credentialProvider": {"name": "vault.example.com", "path": "git"}},
+            "the provider vault.example.com",
+        ),
+        (
+            {
+                "tokenExchange": {
+                    "tokenUrl": "https://sts.example.com/t",
+                    "subjectActorJwt": {"audiences": ["a"]},
+                }
+            },
+            "a token from sts.example.com",
+        ),
+    ],
+)
+def test_risk_names_a_credential_that_is_no_secret(shop: KagentShop, source: Any, credential: str) -> None:
+    shop.allow({"origin": ORIGIN})
+    shop.commit()
+    shop.allow({"origin": ORIGIN, "rules": [{"header": "Authorization", **source}]})
+    (risk,) = shop.review("-o", "json").json["risks"]
+    assert (risk["rule"], credential in risk["message"]) == ("credential", True)
+
+
+def test_host_of_a_workspace_is_open_only_for_its_preparation(shop: KagentShop) -> None:
+    shop.commit()
+    shop.agent["workspace"] = {"repositories": [REPOSITORY]}
+    risks = shop.review("-o", "json").json["risks"]
+    (egress,) = [risk for risk in risks if risk["rule"] == "egress"]
+    assert egress["message"].endswith(WHILE_PREPARING)

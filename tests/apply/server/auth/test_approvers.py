@@ -143,6 +143,14 @@ def test_creator_approves_in_no_form(company: Company, binding: str) -> None:
     assert list_instances(company, "lead") == [task.context_id]
 
 
+@pytest.mark.parametrize("headers", [{}, {"x-kagent-source": "agent"}])
+def test_kagents_client_gets_a_request_without_our_fields(company: Company, headers: dict[str, str]) -> None:
+    caller = company.caller("rep", "JSONRPC", AGENT, headers)
+    status = caller.call("SendMessage", message=message("call refund"))["task"]["status"]
+    (tool,) = status["message"]["metadata"][EXTENSION]["tools"]
+    assert ("server" in tool) is not bool(headers)
+
+
 def test_refusal_has_the_http_status_403(company: Company) -> None:
     task = company.start("rep", "call refund")
     caller = company.caller("rep", "HTTP+JSON", task.context_id)

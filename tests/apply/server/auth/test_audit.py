@@ -20,6 +20,7 @@ from hypothesis import example, given
 from hypothesis import strategies as st
 
 from kagent_apply.conversations.calls import Approval, CallRecord, GapRecord
+from kagent_apply.model.owner import Owner
 from kagent_apply.model.task import StoredTask
 from kagent_apply.server.auth.audit import (
     AuditFileError,
@@ -103,6 +104,26 @@ def test_records_unauthenticated_request() -> None:
 def test_records_an_operators_dry_run() -> None:
     entry = json.loads(encode_record(_record(owner="bob", dry_run=True)))
     assert (entry["subject"], entry["owner"], entry["dryRun"]) == ("alice", "bob", True)
+
+
+@pytest.mark.parametrize("end_user", [None, "maria"])
+def test_names_the_end_user_whom_an_operator_acts_for(end_user: str | None) -> None:
+    entry = json.loads(encode_record(_record(owner=Owner("portal", end_user).creator)))
+    named = {key: value for key, value in entry.items() if key.startswith("owner")}
+    assert named == {"owner": "portal"} | ({"ownerEndUser": end_user} if end_user else {})
+
+
+def test_long_end_user_does_not_hide_the_application_that_decided() -> None:
+    task = StoredTask(1, "task", "", instance().revision)
+    decider = str(Owner("b" * 256, "m" * 256))
+    record = CallRecord(instance(), task, "7", "", "crm", "erase", Approval.APPROVED, decider)
+    assert json.loads(encode_record(record))["decidedBy"] == decider
+
+
+def test_call_of_a_shared_sub_agent_of_the_root_has_only_that_name() -> None:
+    task = StoredTask(1, "task", "", instance().revision)
+    record = CallRecord(instance(), task, "7", "inner", "crm", "read", Approval.NONE)
+    assert json.loads(encode_record(record))["subAgent"] == "inner"
 
 
 def _encode_turn(task: Task) -> Any:

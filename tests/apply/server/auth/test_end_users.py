@@ -68,6 +68,7 @@ def test_rule_accepts_only_the_users_that_it_lists(
     with pytest.raises(RequestError) as refusal:
         company.start("portal+noah")
     assert refusal.value.reason == "NOT_ALLOWED"
+    assert "`endUsers`" in str(refusal.value.hint)
 
 
 def test_forgotten_header_is_named_as_the_cause(company: Company) -> None:
