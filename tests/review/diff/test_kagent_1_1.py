@@ -37,6 +37,7 @@ def test_rules_are_judged_like_authentication(shop: KagentShop) -> None:
     assert "the credential git of the provider vault.example.com goes to git.example.com" in shop.review().out
     shop.allow({"origin": ORIGIN, "rules": [SECRET_HEADER | {"later": True}]})
     assert shop.rules() == ["setting"]
+    assert "].later: true" in shop.review().out
 
 
 def test_access_of_a_workspace_does_not_cover_a_lasting_one(shop: KagentShop) -> None:
@@ -99,6 +100,17 @@ def test_change_of_an_immutable_field_is_refused(shop: KagentShop) -> None:
     review = shop.run("diff").out
     assert "refuses a change of an Agent's harnessRef" in review
     assert REFUSED in review
+
+
+def test_agent_with_a_new_name_may_have_another_harness(shop: KagentShop) -> None:
+    shop.commit()
+    shop.add("Harness", "other", **shop.harness)
+    shop.agent["harnessRef"] = {"name": "other"}
+    shop.objects["Agent-clerk"]["metadata"]["name"] = "porter"
+    shop.run("render")
+    review = shop.run("diff").out
+    assert "shop/porter" in review
+    assert "refuses" not in review
 
 
 def test_clash_that_kagent_applies_is_not_called_a_refusal(shop: KagentShop) -> None:
@@ -165,3 +177,12 @@ def test_host_of_a_workspace_is_open_only_for_its_preparation(shop: KagentShop) 
     risks = shop.review("-o", "json").json["risks"]
     (egress,) = [risk for risk in risks if risk["rule"] == "egress"]
     assert egress["message"].endswith(WHILE_PREPARING)
+
+
+def test_workspace_is_blamed_on_the_agent_and_not_on_its_template(shop: KagentShop) -> None:
+    shop.add_template("serve", systemPrompt="Serve.")
+    shop.agent["template"] = {"ref": {"name": "serve"}}
+    shop.commit()
+    shop.agent["workspace"] = {"repositories": [REPOSITORY]}
+    risks = shop.review("-o", "json").json["risks"]
+    assert [risk["file"] for risk in risks if risk["rule"] == "egress"] == ["Agent-clerk.yaml"]
