@@ -84,6 +84,13 @@ def test_large_artifact_is_locked_by_its_digest(shop: KagentShop, registry: Regi
     assert shop.rules() == ["unreviewed"]
 
 
+def test_first_unread_artifact_of_an_agent_stops_the_gate(shop: KagentShop, registry: Registry) -> None:
+    registry.use_skill(shop, TRIAGE)
+    shop.commit()
+    registry.use_skill(shop, TRIAGE, size=1 << 30)
+    assert shop.rules() == ["unreviewed"]
+
+
 def test_large_artifact_is_an_error_for_kagent_apply(tmp_path: Path, registry: Registry) -> None:
     shop = Shop(tmp_path)
     registry.use_skill(shop, TRIAGE, size=1 << 30)
