@@ -83,6 +83,10 @@ LAYOUTS: dict[str, tuple[Files, list[str]]] = {
         {"a.sh": INSTALL, "agents/charts/a-1.0.0.tgz": "\x1f .. "},
         ["a.sh"],
     ),
+    "archive that an installer names": (
+        {"a.sh": f"{INSTALL}\nhelm install rbac vendor/rbac-1.0.0.tgz", "vendor/rbac-1.0.0.tgz": "\x1f"},
+        ["a.sh", "vendor/rbac-1.0.0.tgz"],
+    ),
     "wildcard in a name": ({"[a].sh": INSTALL}, ["[[]a].sh"]),
     "too many": ({f"apps/{number}/a.sh": INSTALL for number in range(21)}, ["apps"]),
 }
