@@ -138,6 +138,13 @@ def test_mistyped_environment_is_named(repo: Teams, args: tuple[str, ...]) -> No
 
 
 @pytest.mark.parametrize("repo", LAYOUTS[:1], indirect=True)
+@pytest.mark.parametrize("end", ["...HEAD", "..HEAD", "...envs/base"])
+def test_range_of_branches_is_no_mistyped_environment(repo: Teams, end: str) -> None:
+    git(repo.path, "branch", "envs/base")
+    assert compare(repo.path, f"envs/base{end}", "./envs/production").status == 0
+
+
+@pytest.mark.parametrize("repo", LAYOUTS[:1], indirect=True)
 def test_branches_win_over_directories(repo: Teams) -> None:
     git(repo.path, "branch", "production")
     repo.write({"teams/billing/base/prompt.md": "Apologize.\n"})
