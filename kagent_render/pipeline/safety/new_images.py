@@ -17,6 +17,7 @@ from typing import Final, NamedTuple
 
 from kagent_render.common.diagnostics.model import Diagnostic, PairRef, Severity
 from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.formats.yaml_writer import dump_yaml
 from kagent_render.common.fs.output import OutputReader
 from kagent_render.common.values import group_by
 from kagent_render.compiler.lock.inputs import CompiledPair
@@ -45,7 +46,8 @@ class _ImageUse(NamedTuple):
         # Searching is much faster than parsing, and also works on a lock with merge conflicts.
         if self.image.rpartition("@")[2].encode() not in lock:
             return False
-        return f"  runtime: {self.record}".encode() in lock.splitlines()
+        line = "  " + dump_yaml({"runtime": self.record}).rstrip()
+        return line.encode() in lock.splitlines()
 
 
 def check_new_images(

@@ -279,6 +279,21 @@ def test_lock_of_one_engine_does_not_vouch_for_another(project: Path, publisher:
     assert (done.status, [error["reason"] for error in done.errors]) == (1, ["RuntimeMismatch"])
 
 
+def test_locked_image_is_known_if_its_record_has_a_quoted_name(
+    with_wrong_image: Path, publisher: Publisher
+) -> None:
+    with (with_wrong_image / "kagent-render.yaml").open("a") as config:
+        config.write("  capabilities: [record.yaml]\n")
+    (with_wrong_image / "record.yaml").write_text(
+        "apiVersion: render.kagent.dev/v1alpha1\nkind: CapabilityRecord\nmetadata: {name: '1.0'}\n"
+        f"spec: {{sameAs: kagent-runtime, images: ['{publisher.digests['web']}']}}\n"
+    )
+    assert run("render", cwd=with_wrong_image).status == 1
+    assert run("render", "--offline", cwd=with_wrong_image).status == 0
+    edit(with_wrong_image / "agents/assistant.yaml", "Say so", "Admit it")
+    assert run("render", cwd=with_wrong_image).status == 0
+
+
 def test_image_is_not_new_when_the_output_moves_to_a_branch(with_wrong_image: Path) -> None:
     run("render", "--offline", cwd=with_wrong_image)
     commit_all(with_wrong_image)
