@@ -70,6 +70,7 @@ def refuse(field: Provenance, what: str, hint: str) -> Diagnostic:
 def find_refusals(bundle: Bundle) -> Iterator[Diagnostic]:
     """Yield a warning for each field of a sandbox that kagent refuses."""
     yield from check_harness(bundle.harness)
+    yield from _check_variables(bundle.harness)
     yield from _check_sub_agents(bundle)
     for provider in bundle.providers:
         yield from _check_model(provider, bundle.harness.variant)
@@ -84,7 +85,7 @@ def find_refusals(bundle: Bundle) -> Iterator[Diagnostic]:
 
 
 def check_harness(harness: Harness) -> Iterator[Diagnostic]:
-    """Yield a warning for each field of a Harness that kagent refuses, whichever agent uses it."""
+    """Yield a warning for each field of a Harness that kagent refuses, even if no agent uses it."""
     spec = Provenance(harness.document, ("spec",))
     for name in ("command", "args"):
         words = get_field(harness.spec, "workload", name)
@@ -99,6 +100,11 @@ def check_harness(harness: Harness) -> Iterator[Diagnostic]:
     for path, maximum in _HARNESS_MAXIMUMS.items():
         if (get_field(harness.spec, *path) or 0) > maximum:
             yield refuse(spec.child(*path), f"a `{path[-1]}` above {maximum}", "use a smaller number")
+
+
+def _check_variables(harness: Harness) -> Iterator[Diagnostic]:
+    """Yield a warning for each reserved variable. kagent checks these only when it compiles an agent."""
+    spec = Provenance(harness.document, ("spec",))
     for index, entry in enumerate(harness.env):
         is_claudes = harness.variant is Variant.CLAUDE and entry.name in _CLAUDE_VARIABLES
         if is_claudes or entry.name in TIMEOUT_VARIABLES:

@@ -172,6 +172,9 @@ def test_header_that_the_callers_token_replaces(
 def test_harness_without_an_agent(shop: KagentShop) -> None:
     shop.add("Harness", "spare", **shop.harness, resources={"cpu": 0.5})
     assert shop.problems() == refused("spec.resources.cpu")
+    # kagent checks variables only when it compiles an agent.
+    shop.objects["Harness-spare"]["spec"]["env"] = [{"name": "KAGENT_IDLE_TIMEOUT", "value": "1m"}]
+    assert shop.problems() == refused("spec.resources.cpu")
 
 
 def test_show_does_not_present_a_refused_agent_as_healthy(shop: KagentShop) -> None:
