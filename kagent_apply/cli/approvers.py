@@ -79,11 +79,13 @@ def _decide(context: ClientContext, request: Approval, answer: str) -> None:
     # The list that the approver has read may be old. A plain `approve` would apply to whatever waits now.
     if not decisions or not names_calls(answer, calls):
         ids = printable(" ".join(call.id for call in calls))
-        raise ConfigError(
-            "the answer must name waiting calls: `approve` takes only their IDs, and `deny` needs them all",
+        hint = (
             f"read them with `kagent-apply approvals {request.agent_instance_id}`, then answer"
-            f" `approve {ids}` or `deny {ids} [REASON]`",
+            f" `approve {ids}` or `deny {ids} [REASON]`"
         )
+        if len(calls) > 1:
+            hint += "; to deny only some calls, approve the others"
+        raise ConfigError("the answer must name the calls that it approves, or deny all of them by ID", hint)
     context.client.decide_approval(request.namespace, request.agent_instance_id, decisions)
     for decision in decisions:
         verdict = "approved" if decision.approved else "denied"

@@ -42,13 +42,16 @@ def _check_namespaces(policy: AccessPolicy, served_namespaces: Set[str]) -> Diag
     for rule in policy.rules:
         if rule.end_users is not None:
             protected.update(("a rule with `endUsers`", namespace) for namespace in rule.namespaces)
-    for protection, namespace in sorted(protected):
-        if namespace != ANY and namespace not in served_namespaces:
-            yield Diagnosis(
-                "failed",
-                f"{protection} names the namespace `{namespace}`, in which no agent was found",
-                "check its spelling in the `--policy` file",
-            )
+    known = {ANY, *served_namespaces}
+    unknown = [(protection, namespace) for protection, namespace in protected if namespace not in known]
+    for protection, namespace in sorted(unknown):
+        yield Diagnosis(
+            "failed",
+            f"{protection} names the namespace `{namespace}`, in which no agent was found",
+            "check its spelling in the `--policy` file",
+        )
+    if protected and not unknown:
+        yield Diagnosis("ok", "each namespace with approvers or end users has an agent")
 
 
 def _ignore(_warning: str) -> None:

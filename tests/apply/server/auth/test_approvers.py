@@ -295,7 +295,9 @@ def test_approved_turn_counts_against_its_creators_limit(tmp_path: Path) -> None
         assert decide(company, "lead", task, choose(task, refund=True)) == "LIMIT_EXCEEDED"
 
 
-@pytest.mark.parametrize(("namespace", "outcomes"), [(NAMESPACE, []), ("*", []), ("agent-taem", ["failed"])])
+@pytest.mark.parametrize(
+    ("namespace", "outcomes"), [(NAMESPACE, ["ok"]), ("*", ["ok"]), ("agent-taem", ["failed"])]
+)
 def test_doctor_reports_a_requirement_that_protects_nothing(
     company: Company, namespace: str, outcomes: list[str]
 ) -> None:

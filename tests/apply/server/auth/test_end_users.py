@@ -182,7 +182,7 @@ def test_doctor_reports_an_application_that_may_omit_the_header(
     company: Company, application: dict[str, list[str]], other: dict[str, list[str]], is_reported: bool
 ) -> None:
     company.set_policy(rule("*", endUsers=["*"], **application), rule("*", **other))
-    findings = list(check_policy(company.settings, {NAMESPACE}))
+    findings = [finding for finding in check_policy(company.settings, {NAMESPACE}) if finding.outcome != "ok"]
     assert ["`portal`" in finding.message for finding in findings] == ([True] if is_reported else [])
 
 
