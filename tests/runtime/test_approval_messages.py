@@ -17,6 +17,7 @@ from kagent_runtime.protocol.approvals import (
     answer_message,
     pending_calls,
     read_decisions,
+    remove_own_fields,
     request_message,
     requested_calls,
 )
@@ -159,3 +160,17 @@ def test_arguments_that_protobuf_cannot_carry_are_sent_as_text(value: Any, is_st
 @pytest.mark.parametrize(("server", "text"), [("production", "scale {} on production"), ("", "scale {}")])
 def test_call_is_described_with_its_server(server: str, text: str) -> None:
     assert str(ToolCall("model-1", "scale", {}, server=server)) == text
+
+
+def test_request_for_kagents_client_has_only_its_fields_and_always_a_call_id() -> None:
+    message = request_message([CALLS[0], ToolCall("", "scale", {}, id="b")])
+    remove_own_fields(message)
+    tools = MessageToDict(message.metadata)[EXTENSION]["tools"]
+    assert [set(tool) for tool in tools] == [{"id", "call_id", "name", "args"}] * 2
+    assert [tool["call_id"] for tool in tools] == ["model-1", "b"]
+
+
+def test_ordinary_message_loses_no_field_for_kagents_client() -> None:
+    message = with_payload({"type": "other", "tools": [{"server": "k8s"}]})
+    remove_own_fields(message)
+    assert message == with_payload({"type": "other", "tools": [{"server": "k8s"}]})

@@ -65,7 +65,7 @@ async def test_call_without_a_server_counts_only_if_an_unnamed_server_can_have_i
     dedicated = {"params": {"url": f"{DEDICATED_PREFIX}helper"}, "tools": ["invoke"]}
     configs: list[tuple[dict[str, Any], list[str]]] = [
         ({"http_tools": [named, dedicated]}, []),
-        ({"http_tools": [{"params": params, "tools": ["erase"]}]}, ["erase none"]),
+        ({"http_tools": [named, {"params": params, "tools": ["erase"]}]}, ["erase none"]),
         ({"sub_agents": [{"sse_tools": [{"params": params}]}]}, ["erase none", "invoke none"]),
     ]
     for config, expected in configs:
@@ -116,6 +116,29 @@ async def test_approval_covers_one_call_that_matches_the_request(h: Harness) -> 
 
 
 @with_harness
+async def test_approved_calls_may_start_in_any_order(h: Harness) -> None:
+    asked = [ToolCall(name, name, {}, id=name, server="crm") for name in ("erase", "mail")]
+
+    async def run(turn: Turn) -> None:
+        if not turn.decisions:
+            raise ApprovalRequiredError(asked)
+        for name in "mail", "erase":
+            turn.report(replace(STARTED, id=name, name=name))
+
+    h.actors[""].engine = Mock(run=run)
+    await decide(h, await h.ask("go"), True, True)
+    assert audited(h) == ["mail approved", "erase approved"]
+
+
+@with_harness
+async def test_call_in_a_copy_of_the_whole_task_is_audited(h: Harness) -> None:
+    (event,) = events(STARTED)
+    await reply_with(h, [StreamResponse(task=Task(status=event.status_update.status))])
+    await h.ask("go")
+    assert audited(h)[:1] == ["1 none"]
+
+
+@with_harness
 async def test_rejection_is_audited_even_if_it_never_reaches_the_actor(h: Harness) -> None:
     task = await h.ask("ask erase")
     h.error = DriverRejectedError("gone", "")
@@ -144,6 +167,14 @@ async def test_flood_of_calls_ends_with_one_gap(h: Harness) -> None:
     await reply_with(h, flood)
     with patch("kagent_apply.conversations.calls.MAX_CALLS", 2):
         await h.ask("go")
+    assert audited(h) == ["0 none", "1 none", "gap"]
+
+
+@with_harness
+async def test_flood_of_calls_leaves_a_gap_even_if_the_task_completes(h: Harness) -> None:
+    await reply_with(h, events(*(replace(STARTED, id=str(number)) for number in range(3))))
+    with patch("kagent_apply.conversations.calls.MAX_CALLS", 2):
+        assert outcome(await h.ask("go")) == "COMPLETED"
     assert audited(h) == ["0 none", "1 none", "gap"]
 
 

@@ -233,6 +233,7 @@ def test_replacing_the_operators_entries_is_a_warning() -> None:
     compiled = compile_plugins(plugin("p"), plugin("q", profile="platform"))
     (found,) = check_replaced_entries(compiled)
     assert _summarize(found) == ("OperatorConfigReplaced", "warning", f"{AGENT}: metadata.name")
+    assert found.advisory
     assert "replaces `profile-platform.overlay.yaml` with" in found.message
     assert not list(check_replaced_entries(compile_plugins(plugin("p"))))
 

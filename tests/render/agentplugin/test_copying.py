@@ -89,3 +89,8 @@ def test_plugin_in_files_works_only_if_it_is_copied() -> None:
     image = replace(pin_image(REFERENCE, BASE, PACKED), problems=("ManifestMissing", "ModuleMissing"))
     assert check(image, plugin_init_containers=True) == []
     assert check(image, plugin_init_containers=False) == [("PluginImageMismatch", "warning", "spec.image")]
+
+
+def test_copied_image_without_a_plugin_is_reported() -> None:
+    image = replace(pin_image(REFERENCE, BASE, {"notes.txt": b""}), problems=("ManifestMissing",))
+    assert check(image, plugin_init_containers=True) == [("PluginImageMismatch", "warning", "spec.image")]

@@ -155,3 +155,10 @@ def test_plugin_that_stops_its_agent_is_not_predicted_to_work(tmp_path: Path, ag
     ]
     assert [status["reason"] for status in result.json["agentPlugins"]] == ["ForbiddenVolumeMount"]
     assert not (tmp_path / "rendered").exists()
+
+
+@pytest.mark.parametrize(("name", "is_forwarded"), [("HERMES_OTEL_ENABLED", True), ("ld_preload", False)])
+def test_hint_points_to_the_agent_only_for_a_variable_that_it_may_set(name: str, is_forwarded: bool) -> None:
+    variables = (PluginEnvVar(name, "1"),)
+    (found,) = check_environment(agents.agent("helper"), [agents.plugin("p", env=variables)])
+    assert ("spec.deployment.env" in str(found.hint)) is is_forwarded

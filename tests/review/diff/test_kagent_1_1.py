@@ -7,7 +7,8 @@ from typing import Any
 
 import pytest
 
-from kagent_render.review.locks.sandboxes import WHILE_PREPARING
+from kagent_render.review.locks.contents import ObjectKey
+from kagent_render.review.locks.sandboxes import WHILE_PREPARING, SandboxGrant, describe_grant
 from tests.render.shop import SECRET_HEADER, SERVER, KagentShop, sub_agent
 
 ORIGIN = "https://git.example.com"
@@ -66,6 +67,20 @@ def test_only_more_capabilities_are_a_risk(shop: KagentShop, capabilities: Any, 
     shop.commit()
     shop.harness["securityContext"] = {"capabilities": capabilities}
     assert shop.rules() == rules
+
+
+def test_dropped_capability_cannot_come_back_beside_one_that_stays(shop: KagentShop) -> None:
+    shop.harness["securityContext"] = {"capabilities": {"drop": ["SETUID", "SETGID"]}}
+    shop.commit()
+    shop.harness["securityContext"] = {"capabilities": {"drop": ["SETUID"]}}
+    assert shop.rules() == ["setting"]
+
+
+def test_new_sub_agent_may_be_a_tool(shop: KagentShop) -> None:
+    shop.commit()
+    shop.add_template("stock", systemPrompt="Count.")
+    shop.inline["tools"] = [{"subAgent": sub_agent("stock")["subAgent"] | {"mode": "AsTool"}}]
+    assert shop.rules() == []
 
 
 def test_change_of_mode_is_no_credential(shop: KagentShop) -> None:
@@ -186,3 +201,9 @@ def test_workspace_is_blamed_on_the_agent_and_not_on_its_template(shop: KagentSh
     shop.agent["workspace"] = {"repositories": [REPOSITORY]}
     risks = shop.review("-o", "json").json["risks"]
     assert [risk["file"] for risk in risks if risk["rule"] == "egress"] == ["Agent-clerk.yaml"]
+
+
+def test_secret_in_a_variable_is_a_credential_and_no_host() -> None:
+    grant = SandboxGrant(secret="db/password")
+    rule, message = describe_grant(grant, ObjectKey("Harness", "runtime"), "shop", runs_code=True)
+    assert (rule.value, "Secret shop/db" in message) == ("credential", True)

@@ -12,6 +12,7 @@ from tests.review.locks.projects import Objects, compare, load_project, patch
 
 TILL = {"kind": "RemoteMCPServer", "name": "till"}
 PAYER = {"subAgent": {"name": "payer", "description": "Pays.", "templateRef": {"name": "payer"}}}
+PINS = {"ToolPin/till": {name: {"inputSchema": {"type": "object"}} for name in ("list", "refund")}}
 EPOCH = {"render.kagent.dev/epoch": "1"}
 
 
@@ -92,3 +93,14 @@ def test_all_agents_that_lose_access_share_one_block() -> None:
 
 def test_epoch_is_not_proposed_for_kagents_controller() -> None:
     assert list_warned(review_edit({}, ASK, "v1")) == []
+
+
+def test_verdict_names_a_pinned_tool_that_is_gained_with_all_tools() -> None:
+    given = {**PINS, **clerk(bind("list", requireApproval=True))}
+    review = review_edit(given, clerk(bind(requireApproval=True)))
+    assert "new access with approval: `refund` ·" in format_verdict(review)
+
+
+def test_tool_that_no_binding_selects_is_no_new_access() -> None:
+    review = review_edit({**PINS, **clerk(bind("list"))}, {"AgentTemplate/clerk systemPrompt": "Be brief."})
+    assert "no new access found" in format_verdict(review)
