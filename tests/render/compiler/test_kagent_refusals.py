@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from tests.render.shop import IMAGE, SECRET_HEADER, KagentShop, sub_agent
+from tests.render.shop import IMAGE, SECRET_HEADER, KagentShop, Shop, sub_agent
 
 INLINE = "spec.template.inline"
 
@@ -227,3 +227,9 @@ def test_clash_between_the_pins_of_two_servers(shop: KagentShop) -> None:
     for name in ("orders", "wiki"):
         (directory / f"{name}.yaml").write_text(json.dumps(pin))
     assert shop.problems() == [("error", "NameInvalid", f"{INLINE}.tools[1].mcp")]
+
+
+def test_harness_without_an_agent_is_no_concern_of_kagent_on_our_own_server(tmp_path: Path) -> None:
+    shop = Shop(tmp_path)
+    shop.add("Harness", "spare", **shop.harness, resources={"cpu": 0.5})
+    assert "RefusedByKagent" not in shop.run("render").err
