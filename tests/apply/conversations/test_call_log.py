@@ -79,6 +79,13 @@ async def test_call_without_a_server_counts_only_if_an_unnamed_server_can_have_i
 
 
 @with_harness
+async def test_call_without_a_server_does_not_fail_a_task_whose_revision_is_unknown(h: Harness) -> None:
+    await reply_with(h, events(replace(STARTED, server="")))
+    assert outcome(await h.ask("go")) == "COMPLETED"
+    assert audited(h) == []
+
+
+@with_harness
 async def test_approval_covers_one_call_that_matches_the_request(h: Harness) -> None:
     asked = [ToolCall(name, "erase", {"id": name}, id=name, server="crm") for name in ("a", "b", "denied")]
     approved = replace(STARTED, id="a")

@@ -254,3 +254,36 @@ def test_memory_brings_tools_and_may_use_another_azure_version(shop: KagentShop)
     shop.add("ModelConfig", "embed", **shop.model | {"azureOpenAI": AZURE | {"apiVersion": "2"}})
     shop.harness["kagent"] = {"memory": {"modelConfigRef": {"name": "embed"}}}
     assert shop.sandbox()["builtinTools"][-2:] == ["load_memory", "save_memory"]
+
+
+def test_policy_that_repeats_the_models_key_keeps_its_other_credentials(shop: KagentShop) -> None:
+    repeated = SECRET_HEADER | {"secretKeyRef": {"name": "llm", "key": "key"}}
+    shop.allow(
+        {"origin": "https://api.openai.com", "rules": [repeated]}, {"origin": DROP, "rules": [SECRET_HEADER]}
+    )
+    assert shop.sandbox()["reaches"][DROP]["authorization"]["secret"] == "parcels/k"
+
+
+def test_kagent_apply_names_each_source_that_it_refuses(tmp_path: Path) -> None:
+    shop = Shop(tmp_path)
+    rules = [
+        {"header": "X-Token", "tokenExchange": EXCHANGE},
+        {"header": "X-Vault", "credentialProvider": PROVIDER},
+    ]
+    shop.allow({"origin": DROP, "rules": rules})
+    exchange, provider = shop.run("render", "-o", "json").errors
+    assert "tokenExchange" in exchange["message"]
+    assert "credentialProvider" in provider["message"]
+
+
+def test_kagent_apply_sends_a_token_as_a_bearer_to_every_provider(tmp_path: Path) -> None:
+    shop = Shop(tmp_path)
+    shop.add("ModelConfig", "model", provider="Anthropic", model="m", actorJwt=JWT)
+    assert list(shop.lock()["sandboxes"]["/"]["reaches"]["https://api.anthropic.com:443"]) == [
+        "authorization"
+    ]
+
+
+def test_model_without_a_key_gets_a_warning(shop: KagentShop) -> None:
+    shop.add("ModelConfig", "model", model="gpt")
+    assert [severity for severity, _, _ in shop.problems()] == ["warning"]

@@ -102,5 +102,5 @@ def test_verdict_names_a_pinned_tool_that_is_gained_with_all_tools() -> None:
 
 
 def test_tool_that_no_binding_selects_is_no_new_access() -> None:
-    review = review_edit({**PINS, **clerk(bind("list"))}, {"AgentTemplate/clerk systemPrompt": "Be brief."})
+    review = review_edit({**PINS, **clerk(bind("list"))}, clerk(bind("list", requireApproval=True)))
     assert "no new access found" in format_verdict(review)
