@@ -56,8 +56,8 @@ def check_separable(entrypoints: Sequence[EntryPoint]) -> None:
             raise RenderError(
                 printable(f"`{one.label}` and `{other.label}` define the same objects differently"),
                 "give each environment a separate file, then run `kagent-render init` again; if one is for"
-                " another repository, write `kagent-render.yaml` yourself, and list your own builds in"
-                " `spec.entrypoints`",
+                " another repository, write `kagent-render.yaml` yourself, list your own builds in"
+                " `spec.entrypoints`, and exclude that object's file in `spec.sources`",
             )
     # New projects would be inside the directory that is deployed, and so be deployed with it.
     if pairs and any(map(is_outside, entrypoints)):

@@ -22,15 +22,23 @@ from kagent_render.manifests.config import EntryPoint
 from kagent_render.manifests.index import ObjectIndex
 
 if TYPE_CHECKING:
+    from collections.abc import Mapping
+
     from kagent_render.compiler.resolve.skills import Packages, SkillRequests
+    from kagent_render.revision.layout import AgentRef
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
 class Preparation:
     """The compiled agents and PlatformAgents of a project.
 
-    Diagnostics about PlatformAgents and their plugins are in `platform_agents`. All others are in
-    `diagnostics`. `controller_only` has the objects of kagent's API that we do not compile.
+    Attributes:
+        diagnostics: All problems but those in `platform_agents` and `entrypoint_errors`.
+        controller_only: The objects of kagent's API that we do not compile.
+        entrypoint_errors: Why `spec.entrypoints` may differ from what is deployed. Unlike other errors, these
+            never mean that we have missed a manifest.
+        withheld: The agents whose output must stay as it is because of one of those errors, with that error.
+        lacks_entrypoints: Whether the builds were only discovered, so that nothing may be written.
     """
 
     documents: tuple[Document, ...]
@@ -44,6 +52,9 @@ class Preparation:
     packages: Packages = dataclasses.field(default_factory=dict)
     requests: SkillRequests = dataclasses.field(default_factory=dict)
     controller_only: tuple[Document, ...] = ()
+    entrypoint_errors: tuple[Diagnostic, ...] = ()
+    withheld: Mapping[AgentRef, Diagnostic] = dataclasses.field(default_factory=dict)
+    lacks_entrypoints: bool = False
 
     @property
     def outcomes(self) -> tuple[PairOutcome | V0Agent, ...]:
@@ -53,11 +64,17 @@ class Preparation:
     @property
     def failed(self) -> bool:
         """True if an error prevents writing the project without `--keep-going`."""
-        return any(diagnostic.is_error for diagnostic in (*self.diagnostics, *self.platform_agents.errors))
+        diagnostics = (*self.entrypoint_errors, *self.diagnostics, *self.platform_agents.errors)
+        return any(diagnostic.is_error for diagnostic in diagnostics)
 
     @property
     def all_diagnostics(self) -> list[Diagnostic]:
         """The diagnostics of documents, agents, PlatformAgents and plugins."""
         return deduplicate(
-            [*self.diagnostics, *self.platform_agents.errors, *self.platform_agents.diagnostics]
+            [
+                *self.entrypoint_errors,
+                *self.diagnostics,
+                *self.platform_agents.errors,
+                *self.platform_agents.diagnostics,
+            ]
         )

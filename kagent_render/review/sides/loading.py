@@ -80,6 +80,32 @@ def _load_projects(base: Side, head: Side, progress: Progress) -> None:
     for side, other_agents in ((base, head.agents), (head, base.agents)):
         for path, snapshot in side.projects.items():
             side.projects[path] = read_changed_skills(snapshot, other_agents, side.options, progress)
+    for path, snapshot in base.projects.items():
+        base.projects[path] = _restore_withheld(snapshot, head.projects.get(path))
+
+
+def _restore_withheld(base: ProjectSnapshot, head: ProjectSnapshot | None) -> ProjectSnapshot:
+    """Let a compiled base keep the locks that it has only because nobody has corrected its entry points yet.
+
+    An agent that is switched off stays in the output until its removal is confirmed. Without its lock here,
+    the pull request that confirms it would not show that an agent is removed.
+    """
+    compilation = base.compilation
+    if compilation is None or not compilation.preparation.entrypoint_errors:
+        return base
+    errors = compilation.preparation.entrypoint_errors
+    withheld = set(compilation.preparation.withheld)
+    # kagent's controller lost such an agent when it was switched off, so switching it on makes it new.
+    if head and not base.opened.is_rendered:
+        compiled = {agent.ref for agent in compilation.agents}
+        withheld -= {agent.ref for agent in head.agents} - compiled
+    stored = dataclasses.replace(base.opened, files=base.opened.output_files)
+    agents = read_committed_agents(stored, compilation.config.output, ()) if withheld else []
+    return dataclasses.replace(
+        base,
+        committed=[agent for agent in agents if agent.ref in withheld],
+        diagnostics=[found for found in base.diagnostics if found not in errors],
+    )
 
 
 def _load_project(

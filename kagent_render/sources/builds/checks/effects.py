@@ -17,6 +17,7 @@ from kagent_render.common.formats.document import Document, as_list, as_mapping
 from kagent_render.common.formats.fields import get_field, get_list, walk_keys_and_strings
 from kagent_render.common.formats.yaml_reader import read_valid_yaml
 from kagent_render.sources.builds.planning.includes import (
+    PATCH_FIELDS,
     Kustomization,
     find_entry,
     fold_fields,
@@ -25,7 +26,6 @@ from kagent_render.sources.builds.planning.includes import (
 from kagent_render.sources.builds.planning.selectors import may_match, may_patch, may_select
 from kagent_render.sources.files.checkout import Checkout
 
-PATCH_FIELDS: Final = ("patches", "patchesjson6902", "patchesstrategicmerge")
 _RENDERED_ANNOTATIONS: Final = ("kustomize.toolkit.fluxcd.io/substitute", "argocd.argoproj.io/sync-options")
 """The annotations that an object may get when it is written, after we have looked at it."""
 

@@ -28,6 +28,7 @@ from kagent_render.sources.builds.problems import build_diagnostic
 from kagent_render.sources.files.checkout import Checkout, read_shared, resolve_path
 
 INCLUDE_FIELDS: Final = ("resources", "bases", "components")
+PATCH_FIELDS: Final = ("patches", "patchesjson6902", "patchesstrategicmerge")
 INERT_FIELDS: Final = ("apiversion", "kind", "metadata", "sortoptions", *INCLUDE_FIELDS)
 """The fields that change no object."""
 REMOTE: Final = re.compile(r"[^/]*:|github\.com|[\w-]+@[^/]*/", re.IGNORECASE)
@@ -57,6 +58,11 @@ class Kustomization:
     def is_component(self) -> bool:
         """Whether it is a Component, which patches the objects of the kustomization that includes it."""
         return self.fields.get("kind") == "Component"
+
+    @property
+    def may_transform(self) -> bool:
+        """Whether it may do more than list resources."""
+        return bool(self.error or "components" in self.fields or self.fields.keys() - INERT_FIELDS)
 
     def spell(self, field: str) -> str:
         """Return the name of one of `fields` as the author wrote it."""

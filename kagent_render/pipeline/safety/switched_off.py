@@ -1,0 +1,107 @@
+"""Keep an agent in the output until the user confirms that it is switched off.
+
+If an agent's line disappears from a kustomization, no entry point builds it, and rendering would remove it
+from the cluster. That may be meant, but a merge can lose a line too. So while the manifest is still there,
+the agent is *withheld*: its files stay as they are, and the project has an error. The user confirms the
+removal by deleting the agent's output, or with an entry in `spec.accept`.
+
+The agents of a build that an unlisted overlay changes are withheld in the same way. Neither error says
+anything about other agents, so `--keep-going` still writes those.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from dataclasses import replace
+
+from kagent_render.common.diagnostics.model import Diagnostic, Severity
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.diagnostics.redaction import sanitize_text
+from kagent_render.common.diagnostics.warnings import format_accepted
+from kagent_render.common.diagnostics.wording import format_list
+from kagent_render.manifests.config import RenderConfig
+from kagent_render.pipeline.safety.departures import Departure, could_be_named, select_possible
+from kagent_render.revision.layout import AgentRef, agent_directory
+from kagent_render.sources.builds.result import LeftOut
+from kagent_render.sources.discovery import Sources
+
+
+def withhold_switched_off(
+    config: RenderConfig, sources: Sources, departures: Mapping[AgentRef, Sequence[Departure]]
+) -> dict[AgentRef, Diagnostic]:
+    """Return the error for each agent that would lose its lock, or a plugin, because a file is left out."""
+    if not departures:
+        return {}
+    withheld: dict[AgentRef, Diagnostic] = {}
+    for left_out in sources.search_left_out():
+        lost = {}
+        for ref, parts in departures.items():
+            possible = select_possible(parts, left_out.owner, sources) if left_out.owner else parts
+            if matches := [departure for departure in possible if _may_define(left_out, departure)]:
+                lost[ref] = matches[0]
+        if lost and not any(entry.matches(left_out.warning) for entry in config.accept):
+            error = _report_removal(config, left_out, lost)
+            withheld = dict.fromkeys(lost, error) | withheld
+    return withheld
+
+
+def _may_define(left_out: LeftOut, departure: Departure) -> bool:
+    documents = [document for document in left_out.documents if document.ref.kind in departure.kinds]
+    if any(could_be_named(document, departure, is_built=True) for document in documents):
+        return True
+    # A patch may have given it another name, to which a build can add a prefix or a suffix.
+    return bool(documents) and any(f"-{name}-" in f"-{departure.name}-" for name in left_out.given_names)
+
+
+def _report_removal(
+    config: RenderConfig, left_out: LeftOut, lost: Mapping[AgentRef, Departure]
+) -> Diagnostic:
+    warning = left_out.warning
+    assert warning.source is not None
+    # For a left-out Harness, it is the agents that leave.
+    names = [f"`{found}`" if "AgentPlugin" in found.kinds else f"`{ref}`" for ref, found in lost.items()]
+    removal = f"add `{format_accepted(warning, 'It is switched off.')}` to `spec.accept`"
+    # Authors cannot edit an output branch, and a plugin shares its directory with the pins of others.
+    if not config.output_branch and not any("AgentPlugin" in found.kinds for found in lost.values()):
+        directories = format_list((f"`{config.output}/{agent_directory(ref)}`" for ref in lost), 3)
+        removal = f"delete {directories}, or {removal}"
+    return replace(
+        warning,
+        severity=Severity.ERROR,
+        message=f"{format_list(names, 3)} would be removed from the output, because no entry point includes"
+        f" `{sanitize_text(warning.source.path)}`",
+        hint=f"to confirm the removal, {removal}; otherwise, {warning.hint}",
+    )
+
+
+def withhold_overridden(sources: Sources, agents: Collection[AgentRef]) -> dict[AgentRef, Diagnostic]:
+    """Return the error for each of some agents in whose namespace an unlisted build changes an object."""
+    withheld: dict[AgentRef, Diagnostic] = {}
+    for override in sources.overrides:
+        for ref in agents:
+            if ref.namespace in override.namespaces:
+                withheld.setdefault(ref, override.error)
+    return withheld
+
+
+def check_confirmations(
+    config: RenderConfig, sources: Sources, diagnostics: Sequence[Diagnostic]
+) -> Iterator[Diagnostic]:
+    """Refuse an entry of `spec.accept` that says that a file is left out, once that file is built again.
+
+    Otherwise the entry would confirm the next removal too, which nobody has asked for.
+    """
+    for index, entry in enumerate(config.accept):
+        if entry.reason != Reason.AGENT_NOT_COMPILED or entry.file is None:
+            continue
+        path = entry.file.removeprefix("./")
+        is_built = any(path in entrypoint.inputs for entrypoint in sources.entrypoints)
+        is_read = is_built or any(document.path == path for document in sources.documents)
+        # An agent of kagent 0.x gets the same warning on `ateapi/v1`, although its file is built.
+        if is_read and not any(map(entry.matches, diagnostics)):
+            yield config.document.diagnostic(
+                Reason.INVALID_SPEC,
+                ("spec", "accept", index),
+                f"this entry accepts that `{sanitize_text(path)}` is left out, but the project includes it",
+                hint="remove the entry, so that it cannot confirm a later removal",
+            )

@@ -1,0 +1,231 @@
+"""Find the files with kagent objects that no entry point builds, and that are not read as they are either.
+
+Somebody may have switched such a file off, but a merge may also have lost its line, or a script may deploy
+it. So `LeftOutSearch.warn` reports those among the project's own files. Before an agent leaves the output,
+`pipeline/safety/switched_off.py` also asks for those that lie elsewhere, as in a team's directory.
+
+Paths are relative to the repository.
+"""
+
+from __future__ import annotations
+
+import posixpath
+import re
+from collections.abc import Collection, Iterable, Iterator, Sequence
+from functools import cached_property
+from typing import Final
+
+from kagent_render.common.diagnostics.model import Diagnostic, Severity, SourcePosition
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.diagnostics.redaction import sanitize_text
+from kagent_render.common.formats.document import Document
+from kagent_render.common.fs.paths import MANIFEST_SUFFIXES, is_within, parent_paths
+from kagent_render.common.values import index_by
+from kagent_render.manifests.config import projects_among
+from kagent_render.manifests.external import is_external
+from kagent_render.manifests.objects import is_controller_only, is_primary, is_used
+from kagent_render.sources.builds.planning.graph import Candidate
+from kagent_render.sources.builds.planning.owners import Owners
+from kagent_render.sources.builds.planning.scope import ProjectScope
+from kagent_render.sources.builds.proposal import advise_exclusion, format_entry
+from kagent_render.sources.builds.result import LeftOut
+from kagent_render.sources.files.checkout import is_kustomization, resolve_path
+
+_COMMENTED_PATH: Final = re.compile(r"""(?m)^[ \t]*#[# \t]*(?:- *(?:path: *)?|path: *)["']?([\w./-]+)""")
+"""Finds the path in `# - ../base/refunder`, or in a deployer's `#   path: ./apps/refunder`."""
+_RENAMING: Final = re.compile(rb"/metadata/name\b|allowNameChange|fieldPaths")
+"""Finds a patch or a replacement that may rename an object, as `path: /metadata/name` does."""
+
+
+class LeftOutSearch:
+    """Searches for what a project's builds leave out.
+
+    Args:
+        scope: The project.
+        owners: Its kustomizations and deployers.
+        builds: The builds that the entry points have led to.
+        built: The files that those builds have read.
+    """
+
+    def __init__(
+        self, scope: ProjectScope, owners: Owners, builds: Sequence[Candidate], built: Collection[str]
+    ) -> None:
+        self._scope = scope
+        self._owners = owners
+        self._builds = builds
+        self._built = built
+        self._found: list[LeftOut] = []
+
+    def list_owned(self, paths: Iterable[str]) -> list[str]:
+        """Return those of some source files that count only if a build includes them."""
+        return [path for path in sorted(paths) if self._needs_build(path) and self._owners.find(path)]
+
+    def warn(self, unlisted: Iterable[Candidate], files: Iterable[str]) -> list[Diagnostic]:
+        """Return a warning for each of some `unlisted` builds, for the other `files`, and for new teams."""
+        scope = self._scope
+        new_teams = dict(self._find_new_teams())
+        for directory, path in new_teams.items():
+            name = sanitize_text(scope.checkout.to_project(directory))
+            hint = f'add their kustomization to `spec.entrypoints`, or add `- "!{name}"` to `spec.sources`'
+            self._found.append(self._describe(path, scope.checkout.files(directory), hint, name=name))
+
+        explained = set(self._built)
+        for build in unlisted:
+            explained |= scope.graph.list_inputs(build)
+            if new_teams.keys().isdisjoint(parent_paths(build.path)):
+                self._found.append(self._describe_build(build))
+        for path in sorted(files):
+            if path not in explained and self._needs_build(path):
+                self._found.append(self._describe_file(path))
+        return [left_out.warning for left_out in self._found]
+
+    def search(self) -> list[LeftOut]:
+        """Return what `warn` has found, and the left-out files that are not among the project's sources.
+
+        This reads every manifest in the directories of the builds, which is slow in a large repository.
+        """
+        scope = self._scope
+        found = list(self._found)
+        known = {path for left_out in found for path in left_out.paths}
+        for path in sorted(self._list_nearby_files()):
+            if path in self._built or path in scope.files or scope.checkout.to_project(path) in known:
+                continue
+            if scope.is_deselected(path) or scope.catalog.is_excluded(path):
+                continue
+            if scope.checkout.find_chart(path) is None and self._needs_build(path):
+                found.append(self._describe_file(path))
+        return found
+
+    def _list_nearby_files(self) -> set[str]:
+        """Return the manifests that the builds own, and those that a comment in one of the builds names."""
+        checkout = self._scope.checkout
+        files = set()
+        for directory in {build.plan.directory for build in self._builds if build.plan.path}:
+            files.update(filter(self._owners.find, checkout.files(directory)))
+        # A base outside the project looks like any other directory once its line is commented out.
+        for build in self._builds:
+            start = "" if build.deployer else build.plan.directory
+            for name in _COMMENTED_PATH.findall(checkout.peek(build.path).decode(errors="replace")):
+                if path := resolve_path(start, name):
+                    files.update([path] if checkout.exists(path) else checkout.files(path))
+        # An overlay that is left out takes its bases with it, wherever they lie.
+        for path in filter(is_kustomization, files.difference(self._built)):
+            for build in self._scope.graph.candidates(path):
+                files |= build.plan.resources
+        return {path for path in files if path.endswith(MANIFEST_SUFFIXES)}
+
+    def _needs_build(self, path: str) -> bool:
+        """Return whether a file has an object that could affect a lock, and that a cluster has to get."""
+        parsed = self._scope.catalog.parse(path)
+        # People also switch a manifest off because it is broken.
+        if not parsed.documents:
+            return self._scope.catalog.has_primary(path)
+        return any(map(self._is_deployable, parsed.documents))
+
+    def _is_deployable(self, document: Document) -> bool:
+        # No cluster gets these, so no kustomization can list them.
+        if is_external(document) or document.ref.group == "render.kagent.dev":
+            return False
+        return is_used(document, self._scope.used_names) or is_controller_only(document)
+
+    def _describe_build(self, build: Candidate) -> LeftOut:
+        scope = self._scope
+        inputs = scope.graph.list_inputs(build)
+        entry = f"add `- {format_entry(scope, build)}` to `spec.entrypoints`"
+        if owner := self._owners.find(build.path, inputs):
+            hint = f"include it in `{self._name(owner.path)}`, or if it is deployed by itself, {entry}"
+        else:
+            hint = f"{entry}, or include it in a listed build"
+        return self._describe(build.path, {build.path, *inputs}, hint, owner=owner)
+
+    def _describe_file(self, path: str) -> LeftOut:
+        owner = self._owners.find(path)
+        if owner is None:
+            return self._describe(path, [path], "include it in a build that `spec.entrypoints` lists")
+        hint = f"include it in `{self._name(owner.path)}`"
+        if owner.path not in self._built and owner not in self._builds:
+            hint += f"; {advise_exclusion(self._scope, owner)}"
+        else:
+            hint += ", or move it out of that build's directory"
+        return self._describe(path, [path], hint, owner=owner)
+
+    def _describe(
+        self, file: str, paths: Collection[str], hint: str, *, name: str = "", owner: Candidate | None = None
+    ) -> LeftOut:
+        """Return the record for `file`, which leads to `paths`. `name` stands for the file in the message."""
+        scope = self._scope
+        warning = Diagnostic(
+            Reason.AGENT_NOT_COMPILED,
+            f"the objects in `{name or self._name(file)}` are not compiled: no entry point includes them",
+            severity=Severity.WARNING,
+            hint=hint,
+            source=SourcePosition(scope.checkout.to_project(file), 1, 1),
+            sensitive=True,
+            advisory=scope.is_draft(file),  # A new team's draft must not fail the checks of the others.
+        )
+        documents: list[Document] = []
+        others = []
+        for path in sorted(paths):
+            if scope.catalog.has_primary(path):
+                documents += filter(is_primary, scope.catalog.parse(path).documents)
+            else:
+                others.append(path)
+        return LeftOut(
+            warning=warning,
+            paths=frozenset(map(scope.checkout.to_project, paths)),
+            documents=tuple(documents),
+            given_names=frozenset(self._list_given_names(others) | self._names_from_builds),
+            owner=scope.checkout.to_project(owner.path) if owner else None,
+        )
+
+    @cached_property
+    def _names_from_builds(self) -> set[str]:
+        """The names that the entry points might give to a left-out object if they included it again."""
+        # A deployer that is commented out still has its patches in its file.
+        files = set(self._scope.deployer_files)
+        for build in self._builds:
+            files.update(build.plan.patches, build.plan.rewritten)
+        return {name for path in files for name in self._list_given_names([path])}
+
+    def _list_given_names(self, paths: Iterable[str]) -> set[str]:
+        """Return all words in some files, if one of those files can rename an object."""
+        text = b"\n".join(map(self._scope.checkout.peek, paths))
+        if not _RENAMING.search(text):
+            return set()
+        return set(re.findall(r"[a-z0-9][a-z0-9.-]*", text.decode(errors="replace")))
+
+    def _name(self, path: str) -> str:
+        return sanitize_text(self._scope.checkout.to_project(path))
+
+    def _find_new_teams(self) -> Iterator[tuple[str, str]]:
+        """Yield each directory with agents that lies beside the team directories, and its first such file."""
+        scope = self._scope
+        known = {place for team in scope.teams.directories for place in (team, *parent_paths(team))}
+        for parent in sorted(self._list_parents_of_teams()):
+            for directory, paths in index_by(scope.checkout.files(parent), parent_paths).items():
+                is_beside = directory != parent and posixpath.dirname(directory) == parent
+                # No project searches a hidden directory, and a nested project has its own entry points.
+                is_searched = "/." not in f"/{directory}" and not projects_among(paths)
+                if not is_beside or not is_searched or directory in known or scope.teams.find(directory):
+                    continue
+                if file := min(filter(self._has_unknown_agents, paths), default=None):
+                    yield directory, file
+
+    def _has_unknown_agents(self, path: str) -> bool:
+        scope = self._scope
+        if not path.endswith(MANIFEST_SUFFIXES) or path in scope.files or path in self._built:
+            return False
+        if scope.catalog.is_excluded(path) or scope.is_deselected(path):
+            return False
+        return scope.catalog.has_agents([path])
+
+    def _list_parents_of_teams(self) -> set[str]:
+        """Return the directories in which a new team would be added, such as `teams`."""
+        scope = self._scope
+        teams = {team for team in scope.teams.directories if is_within(team, scope.checkout.project_path)}
+        # Outside the project, the platform's base can pass for a team's, with the whole repository beside it.
+        for path in self._built:
+            team = scope.teams.find(path)
+            if team and path.endswith(MANIFEST_SUFFIXES) and scope.defines_agent(path):
+                teams.add(team)
+        return set(map(posixpath.dirname, teams))

@@ -1,0 +1,96 @@
+"""Refuse a build that `spec.entrypoints` lacks, if it changes what a listed build deploys.
+
+    entrypoints: [{kustomize: base}]    # and someone adds `prod`, which includes `base` and patches it
+
+The locks would then lack the new patches, and nothing else would show it. So we run the outer build too, and
+compare its objects with those of the entry point. Paths are relative to the repository.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.diagnostics.redaction import sanitize_text
+from kagent_render.common.formats.document import Document
+from kagent_render.common.values import group_by
+from kagent_render.manifests.config import EntryPoint
+from kagent_render.manifests.objects import is_used, with_default_namespace
+from kagent_render.sources.builds.planning.graph import Candidate
+from kagent_render.sources.builds.planning.includes import read_kustomization
+from kagent_render.sources.builds.planning.plan import BuildPlan
+from kagent_render.sources.builds.planning.scope import ProjectScope
+from kagent_render.sources.builds.problems import Impact, build_diagnostic
+from kagent_render.sources.builds.proposal import advise_exclusion, format_entry
+from kagent_render.sources.builds.result import Override
+from kagent_render.sources.builds.running.builder import Builder, Policy
+from kagent_render.sources.files.checkout import is_kustomization
+
+
+def check_outer_build(
+    scope: ProjectScope,
+    outer: Candidate,
+    roots: Sequence[Candidate],
+    entrypoints: Sequence[EntryPoint],
+) -> Override | None:
+    """Return the error if the unlisted build `outer` changes one of the `roots` that it includes.
+
+    `entrypoints` has the results of building those roots.
+    """
+    graph = scope.graph
+    inputs = graph.list_inputs(outer)
+    inner = [root for root in roots if root.path in inputs]
+    if not inner or not _may_change(scope, outer, inner):
+        return None
+    inner_builds = [build for root in inner for build in graph.descend(root)]
+    inner_files = {path for build in inner_builds for path in build.plan.resources}
+
+    def has_inner_file(plan: BuildPlan) -> bool:
+        return not inner_files.isdisjoint(plan.resources)
+
+    # The outer build may deploy many other applications, which we need not run.
+    builder = Builder(graph, has_inner_file)
+    builder.add(outer, roots, Policy())
+    is_broken = any(failure.impact is Impact.BLOCKING for failure in builder.failures)
+    deployed = group_by(_list_used(scope, builder.entrypoints), lambda document: document.ref)
+
+    labels = set(map(graph.label, inner_builds))
+    changed = []
+    for document in _list_used(scope, (entry for entry in entrypoints if entry.label in labels)):
+        if is_broken or all(other.value != document.value for other in deployed.get(document.ref, ())):
+            changed.append(document)
+    if not changed:
+        return None
+
+    name = sanitize_text(graph.label(outer))
+    subject = f"{changed[0].ref.kind} `{changed[0].ref.name}`"
+    effect = f"cannot be built, and may change {subject}" if is_broken else f"changes {subject}"
+    error = build_diagnostic(
+        Reason.BUILD_UNSUPPORTED,
+        graph.position(outer),
+        f"`{name}` {effect}, but is not in `spec.entrypoints`, so the locks would lack its changes",
+        f"list `{format_entry(scope, outer)}` in `spec.entrypoints` in place of the entries that it includes,"
+        f" or beside them if they are also deployed by themselves; {advise_exclusion(scope, outer)}",
+    )
+    return Override(error, frozenset(filter(None, (document.ref.namespace for document in changed))))
+
+
+def _may_change(scope: ProjectScope, outer: Candidate, inner: Iterable[Candidate]) -> bool:
+    """Return False if `outer` reaches the `inner` builds through kustomizations that only list resources."""
+    if outer.deployer or scope.graph.children(outer):
+        return True
+    own_files = outer.plan.inputs.difference(*(root.plan.inputs for root in inner))
+    for path in filter(is_kustomization, own_files):
+        if read_kustomization(scope.checkout, path).may_transform:
+            return True
+    return False
+
+
+def _list_used(scope: ProjectScope, entrypoints: Iterable[EntryPoint]) -> list[Document]:
+    """Return the built objects that can be a part of a lock."""
+    used = []
+    for entry in entrypoints:
+        for document in entry.documents:
+            if is_used(document, scope.used_names):
+                used.append(with_default_namespace(document, scope.config.namespace))
+    return used
