@@ -9,7 +9,8 @@ from typing import Any
 import yaml
 
 from tests.git_repositories import git
-from tests.running import Run, run, tree
+from tests.proposals import run_with_entrypoints
+from tests.running import Run, tree
 from tests.support import REPOSITORY
 
 EXAMPLE = REPOSITORY / "examples/environments"
@@ -56,6 +57,9 @@ spec:
         key: prompt.md
 ---
 {PROMPTS}"""
+_HARNESS, _MODEL, _CLERK, _ = AGENTS.split("---\n")
+PLATFORM = "---\n".join((_HARNESS, _MODEL, PROMPTS))
+"""All of `AGENTS` but the agent itself."""
 OLD_AGENTS = """\
 apiVersion: kagent.dev/v1alpha2
 kind: ModelConfig
@@ -77,6 +81,11 @@ OVERLAY = "prod/kustomization.yaml"
 def config(**spec: Any) -> dict[str, Any]:
     spec = {"target": "ateapi/v1", "namespace": "shop", **spec}
     return {"apiVersion": "render.kagent.dev/v1alpha1", "kind": "RenderConfig", "spec": spec}
+
+
+def agent(name: str) -> str:
+    """Return the manifest of an agent that needs only `PLATFORM`."""
+    return _CLERK.replace("clerk", name)
 
 
 def overlay(**fields: Any) -> dict[str, Any]:
@@ -121,12 +130,25 @@ class Repository:
             else:
                 file.write_text(content if isinstance(content, str) else yaml.safe_dump(content))
 
+    def configure(self, **spec: Any) -> None:
+        """Change some settings of the top project."""
+        settings = yaml.safe_load((self.path / "kagent-render.yaml").read_text())
+        settings["spec"].update(spec)
+        self.write({"kagent-render.yaml": settings})
+
+    def forget_entrypoints(self) -> None:
+        """Remove the list from the top project, so that the next command proposes one for the new layout."""
+        settings = yaml.safe_load((self.path / "kagent-render.yaml").read_text())
+        del settings["spec"]["entrypoints"]
+        self.write({"kagent-render.yaml": settings})
+
     def commit(self) -> None:
         git(self.path, "add", "--all")
         git(self.path, "commit", "--quiet", "--message", "change")
 
     def run(self, *args: str, **options: Any) -> Run:
-        return run(*args, "--offline", "-o", "json", cwd=self.path, **options)
+        """Run a command, after listing the entry points that it proposes if the project has none yet."""
+        return run_with_entrypoints(*args, "--offline", "-o", "json", cwd=self.path, **options)
 
     def render(self, *args: str, root: str = ".", **options: Any) -> str:
         """Render without errors, and return the text of all output files of one project."""

@@ -13,6 +13,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import replace
+from typing import NamedTuple
 
 from kagent_render.common.diagnostics.model import Diagnostic, Severity
 from kagent_render.common.diagnostics.reasons import Reason
@@ -26,23 +27,38 @@ from kagent_render.sources.builds.result import LeftOut
 from kagent_render.sources.discovery import Sources
 
 
-def withhold_switched_off(
+class SwitchedOff(NamedTuple):
+    """The agents that would lose their lock, or a plugin, because a file is left out.
+
+    Attributes:
+        agents: All of them, whether or not the user has confirmed that.
+        unconfirmed: The error for each of those that must stay as they are.
+    """
+
+    agents: set[AgentRef]
+    unconfirmed: dict[AgentRef, Diagnostic]
+
+
+def find_switched_off(
     config: RenderConfig, sources: Sources, departures: Mapping[AgentRef, Sequence[Departure]]
-) -> dict[AgentRef, Diagnostic]:
-    """Return the error for each agent that would lose its lock, or a plugin, because a file is left out."""
-    if not departures:
-        return {}
-    withheld: dict[AgentRef, Diagnostic] = {}
+) -> SwitchedOff:
+    """Return those of the `departures` that a left-out file explains."""
+    found = SwitchedOff(set(), {})
+    # A failed build keeps every lock, and leaves out files that a repair may well include again.
+    if not departures or any(problem.is_error for problem in sources.diagnostics):
+        return found
     for left_out in sources.search_left_out():
         lost = {}
         for ref, parts in departures.items():
             possible = select_possible(parts, left_out.owner, sources) if left_out.owner else parts
             if matches := [departure for departure in possible if _may_define(left_out, departure)]:
                 lost[ref] = matches[0]
+        found.agents.update(lost)
         if lost and not any(entry.matches(left_out.warning) for entry in config.accept):
             error = _report_removal(config, left_out, lost)
-            withheld = dict.fromkeys(lost, error) | withheld
-    return withheld
+            for ref in lost:
+                found.unconfirmed.setdefault(ref, error)
+    return found
 
 
 def _may_define(left_out: LeftOut, departure: Departure) -> bool:
@@ -50,7 +66,7 @@ def _may_define(left_out: LeftOut, departure: Departure) -> bool:
     if any(could_be_named(document, departure, is_built=True) for document in documents):
         return True
     # A patch may have given it another name, to which a build can add a prefix or a suffix.
-    return bool(documents) and any(f"-{name}-" in f"-{departure.name}-" for name in left_out.given_names)
+    return bool(documents) and any(name in departure.name for name in left_out.given_names)
 
 
 def _report_removal(

@@ -7,6 +7,7 @@ from typing import Any
 import pytest
 
 from tests.git_repositories import git
+from tests.proposals import paste_entrypoints
 from tests.render.repository import OVERLAY, Repository, overlay, patch
 from tests.running import run, tree
 
@@ -33,6 +34,7 @@ spec:
 )
 def test_edit_without_effect_is_undone(repo: Repository, files: dict[str, Any], name: str) -> None:
     repo.write(SKILL | files)
+    paste_entrypoints(repo.path)
     before = tree(repo.path)
     result = run("add-skill", "triage", name, cwd=repo.path)
     assert (result.status, "no agent would get" in result.err, "- name: triage" in result.err) == (
@@ -45,6 +47,7 @@ def test_edit_without_effect_is_undone(repo: Repository, files: dict[str, Any], 
 
 def test_base_is_edited_if_an_overlay_keeps_its_skills(repo: Repository) -> None:
     repo.write(SKILL | {OVERLAY: overlay(namespace="prod")})
+    paste_entrypoints(repo.path)
     assert run("add-skill", "triage", cwd=repo.path).status == 0
     assert "Sorts alerts." in repo.render()
 

@@ -147,6 +147,7 @@ def test_unrelated_kustomizations_do_not_prevent_a_removal(repo: Repository) -> 
 
 
 def test_deleting_the_output_confirms_a_removal(repo: Repository) -> None:
+    repo.write({BASE: None})  # A project that lists its builds knows that `web` never had its agents.
     repo.render()
     repo.write({"web/kustomization.yaml": {"resources": ["missing.yaml"]}})
     repo.write({"base/agents.yaml": AGENTS.replace("clerk", "guard")})

@@ -76,24 +76,12 @@ def test_review_compares_the_built_objects(repo: Repository) -> None:
 def test_decoy_cannot_hide_a_change_to_the_deployed_overlay(repo: Repository) -> None:
     decoy = flux("./prod", patches=[patch("apiKeySecret", "openai")])
     before = tree(repo.path / "prod/rendered")
-    assert is_risky(repo, {OVERLAY: overlay(namespace="prod", patches=NEW_SECRET), "prod/decoy.yaml": decoy})
+    repo.write({OVERLAY: overlay(namespace="prod", patches=NEW_SECRET), "prod/decoy.yaml": decoy})
+    assert repo.findings() == [("BuildUnsupported", "prod/decoy.yaml")]
+    # If the author lists the decoy, the locks do not change, but the gate stops the pull request.
+    listed = config(target="kagent/v1", entrypoints=[{"flux": "decoy.yaml"}])
+    assert is_risky(repo, {"prod/kagent-render.yaml": listed})
     assert tree(repo.path / "prod/rendered") == before
-
-
-@pytest.mark.parametrize(
-    ("path", "harmless", "risky"),
-    [
-        ("a.yaml", flux("./prod"), flux("./prod", patches=NEW_SECRET)),
-        ("a.yaml", application("prod"), application("prod", kustomize={"patches": NEW_SECRET})),
-        ("a.yaml", flux("./prod/rendered"), flux("./prod/rendered", targetNamespace="other")),
-    ],
-)
-def test_uncompiled_overlay_is_risky_when_its_effect_changes(
-    repo: Repository, path: str, harmless: object, risky: object
-) -> None:
-    is_risky(repo, {path: harmless})  # Another build of an existing agent may itself be a risk.
-    assert is_risky(repo, {path: risky})
-    assert not is_risky(repo, {"base/agents.yaml": AGENTS.replace("Help.", "Assist.")})
 
 
 def test_overlay_of_another_project_is_left_to_that_project(repo: Repository) -> None:

@@ -116,6 +116,8 @@ def test_environments_in_one_file_must_be_split(repo: Repository, snapshot: Snap
 )
 def test_target_does_not_depend_on_the_build(repo: Repository, fields: dict[str, Any]) -> None:
     expected = init(repo)
+    # The broken build may have lost a base, which must not be listed in its place.
+    assert expected.pop("entrypoints") == [{"kustomize": "base"}]
     kustomization = {"resources": ["agents.yaml"], **fields}
     repo.write({"kagent-render.yaml": None, "base/kustomization.yaml": kustomization})
     assert init(repo) == expected

@@ -25,22 +25,32 @@ spec: {url: "%s"}
 
 
 @pytest.mark.parametrize("url", [OURS, THEIRS])
-def test_failure_leads_to_the_entry_points(repo: Repository, url: str) -> None:
+def test_unlisted_application_can_be_excluded(repo: Repository, url: str) -> None:
     git(repo.path, "remote", "add", "origin", "git@git.example.com:acme/agents.git")
     repo.write({"kustomization.yaml": {"resources": ["base"]}})
     repo.render()
     repo.write({"app.yaml": application(".", repoURL=url)})
-    result = repo.run("check")
-    assert (result.status, "spec.entrypoints" in result.out) == (1, url == THEIRS)
-    repo.write({"kagent-render.yaml": config(entrypoints=[{"kustomize": "."}])})
+    (error,) = repo.run("check").errors
+    assert (error["reason"], error["source"]["path"]) == ("BuildUnsupported", "app.yaml")
+    assert '`"!app.yaml"`' in error["hint"]
+    repo.write({"kagent-render.yaml": config(entrypoints=[{"kustomize": "."}], sources=["!app.yaml"])})
     assert repo.run("check").status == 0
+
+
+@pytest.mark.parametrize("url", [OURS, THEIRS])
+def test_proposal_comes_with_a_warning_about_another_repository(repo: Repository, url: str) -> None:
+    git(repo.path, "remote", "add", "origin", "git@git.example.com:acme/agents.git")
+    repo.write({"app.yaml": application("base", repoURL=url)})
+    result = run("render", "--offline", cwd=repo.path)
+    assert (result.status, "was taken for this repository" in result.err) == (1, url == THEIRS)
 
 
 def test_warning_does_not_hide_the_suspected_application(repo: Repository) -> None:
     git(repo.path, "remote", "add", "origin", OURS)
     repo.write({"app.yaml": application("base", repoURL=THEIRS)})
     repo.write({"base/agents.yaml": AGENTS.replace("Help.", '"<<<<<<< a\\n=======\\n>>>>>>> b\\n"')})
-    found = [(item["severity"], item["source"]["path"]) for item in repo.run("check").json["diagnostics"]]
+    diagnostics = run("check", "--offline", "-o", "json", cwd=repo.path).json["diagnostics"]
+    found = [(item["severity"], item["source"]["path"]) for item in diagnostics]
     assert ("warning", "base/agents.yaml") in found
     assert ("warning", "app.yaml") in found
 

@@ -101,6 +101,7 @@ def test_declared_team_may_be_the_entry_point_itself(repo: Teams) -> None:
     shutil.copy(repo.path / "platform/harness.yaml", repo.path / "teams/support")
     own = {"namespace": "support-staging", "resources": ["base", "harness.yaml"]}
     repo.write({"teams/support/kustomization.yaml": own})
+    repo.write({ENTRY: None})
     use_support(repo, kustomize="teams/support", team="teams/support")
     assert_confined(repo)
 

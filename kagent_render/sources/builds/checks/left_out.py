@@ -35,6 +35,8 @@ _COMMENTED_PATH: Final = re.compile(r"""(?m)^[ \t]*#[# \t]*(?:- *(?:path: *)?|pa
 """Finds the path in `# - ../base/refunder`, or in a deployer's `#   path: ./apps/refunder`."""
 _RENAMING: Final = re.compile(rb"/metadata/name\b|allowNameChange|fieldPaths")
 """Finds a patch or a replacement that may rename an object, as `path: /metadata/name` does."""
+_GIVEN_NAME: Final = re.compile(r"""(?:(?:value|name)[\\"']*:[\s\\"']*|=)([a-z0-9][a-z0-9.-]*)""")
+"""Finds what may be the new name, in `value: teller`, `"name": "teller"` or a generator's `NAME=teller`."""
 
 
 class LeftOutSearch:
@@ -188,11 +190,11 @@ class LeftOutSearch:
         return {name for path in files for name in self._list_given_names([path])}
 
     def _list_given_names(self, paths: Iterable[str]) -> set[str]:
-        """Return all words in some files, if one of those files can rename an object."""
+        """Return the names in some files, if one of those files can rename an object."""
         text = b"\n".join(map(self._scope.checkout.peek, paths))
         if not _RENAMING.search(text):
             return set()
-        return set(re.findall(r"[a-z0-9][a-z0-9.-]*", text.decode(errors="replace")))
+        return set(_GIVEN_NAME.findall(text.decode(errors="replace")))
 
     def _name(self, path: str) -> str:
         return sanitize_text(self._scope.checkout.to_project(path))

@@ -9,6 +9,7 @@ compare its objects with those of the entry point. Paths are relative to the rep
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
+from dataclasses import replace
 
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.diagnostics.redaction import sanitize_text
@@ -51,28 +52,34 @@ def check_outer_build(
     # The outer build may deploy many other applications, which we need not run.
     builder = Builder(graph, has_inner_file)
     builder.add(outer, roots, Policy())
-    is_broken = any(failure.impact is Impact.BLOCKING for failure in builder.failures)
+    failures = [failure for failure in builder.failures if failure.impact is Impact.BLOCKING]
     deployed = group_by(_list_used(scope, builder.entrypoints), lambda document: document.ref)
 
     labels = set(map(graph.label, inner_builds))
     changed = []
     for document in _list_used(scope, (entry for entry in entrypoints if entry.label in labels)):
-        if is_broken or all(other.value != document.value for other in deployed.get(document.ref, ())):
+        # If the outer build fails, it may change any of them.
+        if failures or all(other.value != document.value for other in deployed.get(document.ref, ())):
             changed.append(document)
     if not changed:
         return None
 
+    namespaces = frozenset(filter(None, (document.ref.namespace for document in changed)))
     name = sanitize_text(graph.label(outer))
-    subject = f"{changed[0].ref.kind} `{changed[0].ref.name}`"
-    effect = f"cannot be built, and may change {subject}" if is_broken else f"changes {subject}"
+    exclusion = advise_exclusion(scope, outer)
+    if failures:
+        cause = failures[0].errors[0]
+        hint = f"{cause.hint}; `{name}` includes an entry point, and may change its agents; {exclusion}"
+        return Override(replace(cause, hint=hint), namespaces)
     error = build_diagnostic(
         Reason.BUILD_UNSUPPORTED,
         graph.position(outer),
-        f"`{name}` {effect}, but is not in `spec.entrypoints`, so the locks would lack its changes",
+        f"`{name}` changes {changed[0].ref.kind} `{changed[0].ref.name}`, but is not in `spec.entrypoints`,"
+        " so the locks would lack that change",
         f"list `{format_entry(scope, outer)}` in `spec.entrypoints` in place of the entries that it includes,"
-        f" or beside them if they are also deployed by themselves; {advise_exclusion(scope, outer)}",
+        f" or beside them if they are also deployed by themselves; {exclusion}",
     )
-    return Override(error, frozenset(filter(None, (document.ref.namespace for document in changed))))
+    return Override(error, namespaces)
 
 
 def _may_change(scope: ProjectScope, outer: Candidate, inner: Iterable[Candidate]) -> bool:

@@ -3,6 +3,9 @@
 Argo CD passes them to the Go package `gobwas/glob` without a separator, so `*` also matches a `/`:
 https://github.com/argoproj/argo-cd/blob/v3.6.7/reposerver/repository/repository.go#L2204-L2210
 
+We follow version 1 of that package, which Argo CD 3.6 has. Version 0.2.3, in Argo CD 3.4, fails to match some
+patterns that have a wildcard inside a list and more text after it, such as `{apps/*,tools}.yaml`.
+
 A pull request can supply the pattern. Expanding its lists, or backtracking over its stars, could take
 exponential time. So we read it once, and keep the set of places in the name that it may have reached.
 """
@@ -57,5 +60,7 @@ def _accepts(token: re.Match[str], character: str) -> bool:
     if token["members"]:
         is_member = character in re.sub(r"\\(.)", r"\1", token["members"])
     else:
+        if token["low"] > token["high"]:
+            return False
         is_member = token["low"] <= character <= token["high"]
     return is_member != bool(token["negated"])
