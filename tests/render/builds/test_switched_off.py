@@ -134,7 +134,10 @@ def test_agent_leaves_only_after_a_confirmation(bare: Repository, before: Files,
 
 @pytest.mark.parametrize("target", ["ateapi/v1", "kagent/v1"])
 def test_review_shows_a_removal_and_then_a_new_agent(bare: Repository, target: str) -> None:
-    start(bare, FLAT | ON, target=target)
+    # Only this agent sends a Secret to the second model, which makes it a risk when it is new.
+    _, model, _ = PLATFORM.replace("name: model", "name: own").replace("openai", "own").split("---\n")
+    payer = agent("payer").replace("name: model", "name: own")
+    start(bare, FLAT | ON | {"agents/b.yaml": f"{model}---\n{payer}"}, target=target)
     bare.write(OFF)
     (error,) = bare.run("render").errors
     (directory,) = re.findall(r"delete `([^`]*)`", error["hint"])
