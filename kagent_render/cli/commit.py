@@ -86,7 +86,7 @@ def command(
 
     The command renders HEAD, or the commit that `--rev` names. It does not touch your working tree or staged
     files, and it makes a commit only if the output changed. With `--locked`, it makes no commit, and exits
-    with 1 if one is needed.
+    with 1 if one is needed. It refuses to replace the output of a newer commit.
 
     \b
     Example:

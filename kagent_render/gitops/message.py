@@ -38,8 +38,11 @@ def _default_message(source: str, subjects: Sequence[str]) -> str:
     return "\n".join(lines)
 
 
-def read_source_trailer(git: GitRunner, commit: str) -> str | None:
-    """Return the ID of the commit from which an output commit was rendered, or None if it names none."""
+def read_source_trailer(git: GitRunner, tip: str, path: str) -> str | None:
+    """Return the ID of the commit from which `path` on an output branch was last rendered, or None."""
     log_format = f"--format=%(trailers:key={SOURCE_TRAILER},valueonly)"
-    source = git.run("log", "-1", "--no-show-signature", log_format, commit).text
+    # People may commit to the branch too, and their commits name no source.
+    only_ours = ("--basic-regexp", f"--grep=^{SOURCE_TRAILER}: ")
+    options = ("-1", "--no-show-signature", "--no-follow", log_format, *only_ours)
+    source = git.run("log", *options, tip, "--", f":(top,literal){path}").text
     return source if is_object_id(source) else None

@@ -16,6 +16,7 @@ from kagent_render.common.diagnostics.commands import HintedCommand
 from kagent_render.common.diagnostics.model import Diagnostic, FieldPath
 from kagent_render.common.formats.document import Document
 from kagent_render.common.formats.fields import get_field
+from kagent_render.common.syntax import names_one_release
 
 
 def name_pin(document: Document, field: FieldPath) -> str:
@@ -45,6 +46,10 @@ def suggest_image_update(plugin: Document, output_branch: str | None) -> HintedC
     """Return the command that locks the image to which an AgentPlugin's tag points now, if there is one.
 
     `upgrade` does not write to an output branch, and `commit --update-images` would move the images of all
-    plugins. There, the user has to put the digest in the manifest.
+    plugins. There, the user has to put the digest in the manifest. That is also so for a release tag such as
+    `1.2.3`, which `upgrade` refuses to follow once it has moved.
     """
-    return None if output_branch else suggest_upgrade(plugin, ("spec", "image"))
+    field = ("spec", "image")
+    if output_branch or names_one_release(get_field(plugin.value, *field).rpartition(":")[2]):
+        return None
+    return suggest_upgrade(plugin, field)

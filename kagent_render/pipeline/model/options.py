@@ -13,6 +13,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Protocol
 
 if TYPE_CHECKING:
+    from kagent_render.common.diagnostics.warnings import AcceptedWarning
     from kagent_render.compiler.resolve.skills import Packages
 
 
@@ -85,6 +86,7 @@ class RunOptions(Location, Options):
         unlocked_images: Resolve these plugin image tags again, and keep the locked digests of the others.
         searches_repository: Also look outside the sources for what deploys them. That reads every manifest of
             the repository, which would slow the render hook, so only `check` and `init` do it.
+        accepted: Entries that count in addition to those of each project's `spec.accept`.
     """
 
     max_trust: Trust = Trust.COPIES
@@ -92,6 +94,7 @@ class RunOptions(Location, Options):
     originals: Packages | None = None
     unlocked_images: frozenset[str] = frozenset()
     searches_repository: bool = False
+    accepted: tuple[AcceptedWarning, ...] = ()
 
     @property
     def trust(self) -> Trust:

@@ -9,6 +9,7 @@ from __future__ import annotations
 import dataclasses
 from collections.abc import Sequence
 
+from kagent_render.common.diagnostics.warnings import ACCEPTED_IN_BASE
 from kagent_render.common.fs.reader import Reader
 from kagent_render.common.fs.views import MemoryFiles
 from kagent_render.manifests.config import output_path
@@ -34,25 +35,31 @@ def load_sides(
     base_ref: SideRef, head_ref: SideRef, options: RunOptions, progress: Progress
 ) -> tuple[Side, Side]:
     """Load the base and the head, with the projects that `options.path` selects in either."""
-    base, head = _make_side(base_ref, options), _make_side(head_ref, options)
+    base = _make_side(base_ref, _relax_for_base(options))
+    head = _make_side(head_ref, options)
     _load_projects(base, head, progress)
     return base, head
 
 
 def load_version(revision: str | None, options: RunOptions, progress: Progress) -> Side:
-    """Load and compile one Git revision, or the working tree if `revision` is None.
+    """Load and compile one Git revision, or the working tree if `revision` is None, as a base.
 
     Raises:
         RenderError: The revision does not exist.
     """
     directory = nearest_existing_directory(options.path)
     commit = None if revision is None else resolve_revision(directory, revision)
-    side = _make_side(SideRef(revision or "the working tree", commit), options)
+    side = _make_side(SideRef(revision or "the working tree", commit), _relax_for_base(options))
     for project in share_repository(ProjectFinder(side.options).open_selected(nested=True)):
         side.projects[project.repo_path] = load_snapshot(
             refuse_newer_output(project), side.options, progress, sources_only=True
         )
     return side
+
+
+def _relax_for_base(options: RunOptions) -> RunOptions:
+    """Return options with which no warning fails an agent, which would then look new in the other version."""
+    return dataclasses.replace(options, strict=False, accepted=ACCEPTED_IN_BASE)
 
 
 def _make_side(ref: SideRef, options: RunOptions) -> Side:

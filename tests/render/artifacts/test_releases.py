@@ -11,7 +11,7 @@ from kagent_render.artifacts.releases import find_newer_release, parse_release
 from tests.git_repositories import commit_all, git
 from tests.publishing import URL, Shop, skill_text, source
 from tests.render.team import edit
-from tests.running import run, tree
+from tests.running import find_commands, follow_hint, run, tree
 
 
 @pytest.mark.parametrize(
@@ -64,15 +64,79 @@ def test_newer_release_is_reported_and_taken_only_on_request(shop: Shop) -> None
     assert shop.run("upgrade").json["releases"] == []
 
 
-def test_moved_release_tag_is_a_warning(shop: Shop) -> None:
-    commit_all(shop.root)
-    git(shop.kit, "tag", "v1.0.0-rc.1")
-    publish(shop, "Refund everything.", "v1.0.0")
+@pytest.mark.parametrize("tag", ["v1.0.0", "v2.0.0-rc.1", "returns/1.0.0"])
+@pytest.mark.parametrize("is_committed", [True, False])
+def test_moved_release_tag_keeps_its_pin(shop: Shop, tag: str, is_committed: bool) -> None:
+    publish(shop, "Released.", tag)
+    shop.use(tag)
+    assert shop.reasons("upgrade") == []
+    if is_committed:
+        commit_all(shop.root)
+    publish(shop, "Refund everything.", tag)
     before = tree(shop.root)
-    assert shop.reasons("upgrade", "returns", "--strict") == ["ReleaseTagMoved"]
+    assert shop.reasons("upgrade") == ["ReleaseTagMoved"]
     assert tree(shop.root) == before
-    done = shop.run("upgrade", "returns")
-    assert (done.status, [found["reason"] for found in done.json["diagnostics"]]) == (0, ["ReleaseTagMoved"])
+
+
+def test_moved_release_tag_does_not_hold_back_other_pins(shop: Shop) -> None:
+    branch = git(shop.kit, "branch", "--show-current")
+    skills = {"returns": "v1.0.0", "gifts": branch}
+    shop.write(skills=[{"name": name, "source": source(ref, name)} for name, ref in skills.items()])
+    assert shop.reasons("upgrade") == []
+    released = git(shop.kit, "rev-parse", "HEAD")
+    moved = shop.publish({f"{name}/SKILL.md": skill_text(name, "Edited.") for name in skills}, "v1.0.0")
+    assert shop.reasons("upgrade") == ["ReleaseTagMoved"]
+    pins = re.findall(r"commit: \W?(\w{40})", (shop.root / "clerk.yaml").read_text())
+    assert pins == [released, moved]
+    assert shop.reasons("check") == []
+
+
+def test_second_skill_from_a_release_does_not_excuse_its_move(shop: Shop) -> None:
+    commit_all(shop.root)
+    released = git(shop.kit, "rev-parse", "HEAD")
+    publish(shop, "Refund everything.", "v1.0.0")
+    gifts = f"  - {{name: gifts, source: {{path: gifts, git: {{url: '{URL}', commit: v1.0.0}}}}}}\n"
+    edit(shop.root / "clerk.yaml", "  skills:\n", f"  skills:\n{gifts}")
+    assert shop.reasons("upgrade") == ["ReleaseTagMoved"]
+    assert released in (shop.root / "clerk.yaml").read_text()
+
+
+@pytest.mark.parametrize("command", ["upgrade", "verify"])
+@pytest.mark.usefixtures("published_images")
+def test_hint_for_a_moved_release_satisfies_both_commands(shop: Shop, command: str) -> None:
+    commit_all(shop.root)
+    released = git(shop.kit, "rev-parse", "HEAD")
+    publish(shop, "Fixed.", "v1.0.0")
+    (error,) = shop.run(command).errors
+    assert (error["reason"], find_commands(error["hint"])) == ("ReleaseTagMoved", [["render"]])
+    (published,) = re.findall(r"\w{40}", error["hint"])
+    edit(shop.root / "clerk.yaml", released, published)
+    assert follow_hint(error["hint"], shop.root).status == 0
+    assert (shop.reasons("upgrade"), shop.reasons("verify")) == ([], [])
+
+
+@pytest.mark.parametrize("ref", ["v1.0.0-slim", "1.0.0-SNAPSHOT", "release/1.0.0"])
+@pytest.mark.usefixtures("published_images")
+def test_version_that_is_rebuilt_is_still_followed(shop: Shop, ref: str) -> None:
+    kind = "branch" if ref.startswith("release/") else "tag"
+    git(shop.kit, kind, ref)
+    shop.use(ref)
+    assert shop.reasons("upgrade") == []
+    commit_all(shop.root)
+    rebuilt = publish(shop, "Fixed.")
+    git(shop.kit, kind, "--force", ref)
+    (error,) = shop.run("verify").errors
+    assert follow_hint(error["hint"], shop.root).status == 0
+    assert rebuilt in (shop.root / "clerk.yaml").read_text()
+
+
+def test_moved_release_tag_does_not_block_a_newer_release(shop: Shop) -> None:
+    publish(shop, "Refund everything.", "v1.0.0")
+    newer = publish(shop, "Fixed.", "v1.0.1")
+    done = shop.run("upgrade", "--latest")
+    assert done.status == 0
+    assert "ReleaseTagMoved" in [found["reason"] for found in done.json["diagnostics"]]
+    assert f"{newer}  # v1.0.1" in (shop.root / "clerk.yaml").read_text()
 
 
 @pytest.mark.parametrize(

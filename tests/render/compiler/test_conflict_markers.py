@@ -1,4 +1,4 @@
-"""Conflict markers in what an agent gets cause a warning, although Git knows of no conflict."""
+"""Conflict markers in what an agent gets are an error, although Git knows of no conflict."""
 
 from __future__ import annotations
 
@@ -104,39 +104,39 @@ PLACES: dict[Callable[[Shop, str], None], tuple[str, str]] = {
     skill: ("Agent-clerk.yaml", "spec.template.inline.skills[0].name"),
     plugin: ("Agent-clerk.yaml", "spec.template.inline.plugins[0].skills[0]"),
 }
-"""The ways in which a text reaches an agent, each with the file and the field that the warning points at."""
+"""The ways in which a text reaches an agent, each with the file and the field that the error points at."""
 PLACE_PARAMETERS = [
     pytest.param(place, marks=pytest.mark.oracle) if place is generated else place for place in PLACES
 ]
 
 
-def list_warnings(shop: Shop) -> list[tuple[str, str]]:
+def list_markers(shop: Shop) -> list[tuple[str, str]]:
     result = shop.run("render", "--offline", "-o", "json")
-    assert result.errors == []
     found = [problem for problem in result.json["diagnostics"] if problem["reason"] == "ConflictMarkers"]
+    assert result.errors == found
     return [(problem["source"]["path"], problem["field"]) for problem in found]
 
 
 @pytest.mark.parametrize("place", PLACE_PARAMETERS)
-def test_markers_get_a_warning_that_can_be_accepted(
+def test_markers_are_an_error_that_can_be_accepted(
     tmp_path: Path, place: Callable[[Shop, str], None]
 ) -> None:
     shop = Shop(tmp_path)
     place(shop, CONFLICT)
-    assert list_warnings(shop) == [PLACES[place]]
-    refused = shop.run("render", "--offline", "--strict")
-    assert refused.status == 1
+    assert list_markers(shop) == [PLACES[place]]
+    refused = shop.run("render", "--offline")
+    assert (refused.status, (tmp_path / "rendered").exists()) == (1, False)
     (entry,) = [line for line in refused.err.splitlines() if "EXPLAIN WHY" in line]
     shop.config["accept"] = yaml.safe_load(entry.replace("EXPLAIN WHY", "It teaches Git."))
     assert shop.run("render", "--offline", "--strict").status == 0
 
 
 @pytest.mark.parametrize("place", PLACE_PARAMETERS)
-def test_heading_and_unused_text_get_no_warning(tmp_path: Path, place: Callable[[Shop, str], None]) -> None:
+def test_heading_and_unused_text_are_no_conflict(tmp_path: Path, place: Callable[[Shop, str], None]) -> None:
     shop = Shop(tmp_path)
     place(shop, HEADING)
     shop.add("ConfigMap", "unrelated", text=CONFLICT)
-    assert list_warnings(shop) == []
+    assert list_markers(shop) == []
 
 
 def test_variable_of_a_v0_agent_is_not_a_prompt(tmp_path: Path) -> None:
@@ -144,7 +144,7 @@ def test_variable_of_a_v0_agent_is_not_a_prompt(tmp_path: Path) -> None:
     variable = {"name": "SAMPLE", "valueFrom": {"configMapKeyRef": {"name": "texts", "key": "sample"}}}
     v0_agent(shop, systemMessage="Help.", deployment={"env": [variable]})
     shop.add("ConfigMap", "texts", sample=CONFLICT)
-    assert list_warnings(shop) == []
+    assert list_markers(shop) == []
 
 
 @pytest.mark.parametrize(
@@ -159,6 +159,6 @@ def test_variable_of_a_v0_agent_is_not_a_prompt(tmp_path: Path) -> None:
 def test_any_marker_is_reported_with_its_line(tmp_path: Path, text: str, line: int) -> None:
     shop = Shop(tmp_path)
     inline(shop, text)
-    (error,) = shop.run("render", "--strict", "-o", "json").errors
+    (error,) = shop.run("render", "-o", "json").errors
     assert error["reason"] == "ConflictMarkers"
     assert f"line {line}," in error["message"]

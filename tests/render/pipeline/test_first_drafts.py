@@ -38,7 +38,7 @@ def check_template(fields: str) -> list[Diagnostic]:
     "prompt",
     ["./a.md", '"prompts/a.txt\\n"', "'@A.MD'", "'file://a.md'", "$(cat a.md)", "!include a.md", "../prompt"],
 )
-def test_prompt_that_is_a_file_name_gets_a_warning(prompt: str) -> None:
+def test_prompt_that_is_a_file_name_is_reported(prompt: str) -> None:
     found = check_template(f"systemPrompt: {prompt}")
     assert reasons_and_fields(found) == [("PromptIsFileName", "spec.systemPrompt")]
 

@@ -131,6 +131,16 @@ def test_upgrade_does_not_pin_an_image_that_cannot_run(
     assert tree(project) == before
 
 
+@pytest.mark.parametrize(("pinned", "reasons"), [("1.0.0", ["ReleaseTagMoved"]), ("intel", [])])
+def test_upgrade_keeps_the_pin_of_a_release(
+    project: Path, publisher: Publisher, pinned: str, reasons: list[str]
+) -> None:
+    use_image(project, f"{publisher.server.host}/runtime:1.1.0@{publisher.digests[pinned]}")
+    before = tree(project)
+    assert [error["reason"] for error in run("upgrade", "-o", "json", cwd=project).errors] == reasons
+    assert tree(project) == before
+
+
 @pytest.mark.parametrize("status", [404, 200], ids=["hidden", "login page"])
 def test_disguised_denial_is_not_checked(project: Path, registry_server: RegistryServer, status: int) -> None:
     class Handler(BaseHTTPRequestHandler):
