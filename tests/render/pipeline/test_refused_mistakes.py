@@ -140,6 +140,16 @@ def test_correction_is_an_ordinary_edit(shop: Shop, mistake: Mistake, branch: st
     assert SECRET not in review.out + shop.run("diff", "--offline").out
 
 
+def test_correction_is_an_ordinary_edit_for_kagents_controller(tmp_path: Path) -> None:
+    shop = KagentShop(tmp_path)
+    set_approval(shop, None)
+    with earlier_release():
+        shop.commit()
+    set_approval(shop, True)
+    review = shop.review("-o", "json")
+    assert (review.status, review.errors, review.json["risks"]) == (0, [], [])
+
+
 @each_mistake
 def test_only_a_matter_of_intent_can_be_accepted(shop: Shop, mistake: Mistake) -> None:
     mistake.apply(shop, mistake.wrong)
