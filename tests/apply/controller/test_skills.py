@@ -39,6 +39,11 @@ def build(shop: Shop, files: dict[str, bytes]) -> tuple[list[Object], list[Objec
     shop.use(shop.publish({f"returns/{path}": data for path, data in files.items()}))
     manifests = shop.root / "clerk.yaml"
     manifests.write_text(manifests.read_text().replace("namespace: shop", f"namespace: {NAMESPACE}"))
+    accept = (
+        "  accept: [{reason: ConflictMarkers, file: clerk.yaml, why: They are among the awkward files.}]\n"
+    )
+    config = shop.root / "kagent-render.yaml"
+    config.write_text(config.read_text() + accept)
     shop.render("--no-cache")
     command = [find_program("kubectl"), "kustomize", str(shop.root / "rendered")]
     values = list(

@@ -39,7 +39,8 @@ def test_failure_leads_to_the_entry_points(repo: Repository, url: str) -> None:
 def test_warning_does_not_hide_the_suspected_application(repo: Repository) -> None:
     git(repo.path, "remote", "add", "origin", OURS)
     repo.write({"app.yaml": application("base", repoURL=THEIRS)})
-    repo.write({"base/agents.yaml": AGENTS.replace("Help.", '"You are {{ .AgentName }}."')})
+    unencrypted = "provider: OpenAI\n  openAI: {baseUrl: 'http://models.example.com'}"
+    repo.write({"base/agents.yaml": AGENTS.replace("provider: OpenAI", unencrypted)})
     found = [(item["severity"], item["source"]["path"]) for item in repo.run("check").json["diagnostics"]]
     assert ("warning", "base/agents.yaml") in found
     assert ("warning", "app.yaml") in found
