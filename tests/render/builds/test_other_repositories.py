@@ -48,7 +48,8 @@ def test_proposal_comes_with_a_warning_about_another_repository(repo: Repository
 def test_warning_does_not_hide_the_suspected_application(repo: Repository) -> None:
     git(repo.path, "remote", "add", "origin", OURS)
     repo.write({"app.yaml": application("base", repoURL=THEIRS)})
-    repo.write({"base/agents.yaml": AGENTS.replace("Help.", '"<<<<<<< a\\n=======\\n>>>>>>> b\\n"')})
+    unencrypted = "provider: OpenAI\n  openAI: {baseUrl: 'http://models.example.com'}"
+    repo.write({"base/agents.yaml": AGENTS.replace("provider: OpenAI", unencrypted)})
     diagnostics = run("check", "--offline", "-o", "json", cwd=repo.path).json["diagnostics"]
     found = [(item["severity"], item["source"]["path"]) for item in diagnostics]
     assert ("warning", "base/agents.yaml") in found
