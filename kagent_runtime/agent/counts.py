@@ -1,23 +1,21 @@
-"""Judge from a server's count of input tokens whether it has dropped messages.
+"""Notice that a server has counted fewer input tokens than a request must have.
 
-A server that is not Ollama states nothing but that count. A conversation only grows, so each count must be at
-least the previous one plus the new text. We do not have the model's tokenizer, so we take the fewest tokens
-that the new text can have. This rule therefore misses a small loss.
+A conversation only grows, so each count must be at least the same model's previous one plus the new text. We
+do not have the model's tokenizer, so we take the fewest tokens that the new text can have.
 
-A gateway may also count in its own way, for example only the last message. If no plausible context window
-explains a low count, the server's counts tell nothing.
+A low count proves nothing. A server that drops messages reports one, but so does a gateway that has several
+models under one name, or leaves out cached tokens.
 """
 
 from __future__ import annotations
 
 import re
-from enum import Enum, auto
-from typing import Final, NamedTuple
+from typing import Final
 
 from pydantic_ai.messages import ModelMessage, ModelResponse, TextPart, ToolReturnPart, UserPromptPart
 from pydantic_ai.usage import RequestUsage
 
-from kagent_runtime.models.history import History, is_prompt, part_text
+from kagent_runtime.models.history import is_prompt, part_text
 from kagent_runtime.models.requests import CompletionRequest, PromptContext
 
 _TOKEN: Final = re.compile(
@@ -34,55 +32,21 @@ _TOKEN: Final = re.compile(
 
 _MIN_REAL_COUNT: Final = 16
 """A server that does not count tokens reports a placeholder below this number, such as 0 or 1."""
-_TOLERATED_TOKENS: Final = 32
-_MIN_SHARE: Final = 0.88
-"""A gateway's deployments may count the same text a tenth apart."""
-_MIN_STEADY_SHARE: Final = 0.98
-_STEADY_COUNTS: Final = 3
-"""After this many counts, none of which was low, the stricter share applies."""
-_ROUNDING_STEP: Final = 64
-"""A multiple of this may have been rounded up, so it is no lower bound."""
+_MIN_SHARE: Final = 0.98
+"""Two deployments of one model may have different templates."""
 _SMALLEST_WINDOW: Final = 2048
+"""No server is suspected of cutting a request that may be this short, so splitting a summary has an end."""
+_CHARACTERS_PER_TOKEN: Final = 4
+"""A gateway without a tokenizer estimates its counts in this way."""
 
 
-class Count(Enum):
-    """What a server's count says about a request."""
-
-    PLAUSIBLE = auto()
-    CUT = auto()
-    MEANINGLESS = auto()
-
-
-class _LowerBound(NamedTuple):
-    """The fewest `tokens` that a request can have, and whether the server's earlier counts were steady."""
-
-    tokens: int
-    is_steady: bool
-
-
-def judge_count(request: CompletionRequest, usage: RequestUsage, saved: History) -> Count:
-    """Compare the tokens that a server has counted with `request`, which belongs to the history `saved`."""
-    counted = usage.input_tokens + _count_cached_tokens(usage)
-    if counted < _MIN_REAL_COUNT:
-        return Count.PLAUSIBLE
-    fixed = _estimate_context(request.context)
-    bound = _find_lower_bound(request, fixed)
-    has_cut_before = request.context.origin in saved.cut_sizes
-    share = _MIN_STEADY_SHARE if bound.is_steady or has_cut_before else _MIN_SHARE
-    if counted >= min(bound.tokens * share, bound.tokens - _TOLERATED_TOKENS):
-        return Count.PLAUSIBLE
-
-    # A server that drops messages still reads the prompt and the tools.
-    if counted <= fixed:
-        return Count.MEANINGLESS
-    # The request must exceed a window, half of which is filled by what is left, by an earlier request, or by
-    # a tool's result that was dropped whole because another result follows it.
-    earlier = [each.usage.input_tokens for each in saved.messages if isinstance(each, ModelResponse)]
-    results = [_estimate(part_text(part)) for part in request.messages[-1].parts[:-1]]
-    largest_count = max([counted, *earlier, *results])
-    if bound.tokens <= _SMALLEST_WINDOW or 2 * largest_count <= _SMALLEST_WINDOW:
-        return Count.MEANINGLESS
-    return Count.CUT
+def is_count_low(request: CompletionRequest, response: ModelResponse) -> bool:
+    """Return whether the server has counted so few tokens that it may have dropped a part of `request`."""
+    counted = response.usage.input_tokens + _count_cached_tokens(response.usage)
+    fewest = _find_lower_bound(request, response.model_name)
+    if counted < _MIN_REAL_COUNT or fewest <= _SMALLEST_WINDOW:
+        return False
+    return counted < fewest * _MIN_SHARE
 
 
 def _count_cached_tokens(usage: RequestUsage) -> int:
@@ -92,31 +56,29 @@ def _count_cached_tokens(usage: RequestUsage) -> int:
     return cached or sum(count for name, count in usage.details.items() if "cache" in name)
 
 
-def _find_lower_bound(request: CompletionRequest, fixed: int) -> _LowerBound:
-    """Return a lower bound for a request whose prompt and tools have at least `fixed` tokens."""
-    tokens = fixed
+def _find_lower_bound(request: CompletionRequest, model_name: str | None) -> int:
+    """Return the fewest tokens that a request can have for the model that has answered it."""
+    tokens = _estimate_context(request.context)
     # Providers discard reasoning when its turn ends, so a count that includes any is valid only until then.
-    lasting_tokens = fixed
+    lasting_tokens = tokens
     has_reasoned = False
-    kept_up: list[bool] = []
     for message, prefix in zip(request.messages, request.prefixes, strict=False):
         if is_prompt(message):
             tokens = lasting_tokens
             has_reasoned = False
         if isinstance(message, ModelResponse):
-            counted = message.usage.input_tokens
-            # If nothing before this response has changed, the server has already counted that part for us.
+            # If nothing before this response has changed, the model has already counted that part for us.
             is_unchanged = (message.metadata or {}).get("prefix") == prefix
-            if is_unchanged and counted % _ROUNDING_STEP != 0:
-                kept_up.append(counted >= tokens * _MIN_STEADY_SHARE)
-                tokens = max(tokens, counted)
+            # A gateway may fail over to a model with another tokenizer, which it then names in the response.
+            if is_unchanged and message.model_name == model_name:
+                tokens = max(tokens, message.usage.input_tokens)
                 if not has_reasoned:
                     lasting_tokens = tokens
             has_reasoned |= any(part.part_kind == "thinking" for part in message.parts)
         added = _estimate_message(message)
         tokens += added
         lasting_tokens += added
-    return _LowerBound(tokens, is_steady=len(kept_up) >= _STEADY_COUNTS and all(kept_up))
+    return tokens
 
 
 def _estimate_context(context: PromptContext) -> int:
@@ -135,4 +97,5 @@ def _estimate_message(message: ModelMessage) -> int:
 
 
 def _estimate(text: str) -> int:
-    return sum(1 for _ in _TOKEN.finditer(text))
+    pieces = sum(1 for _ in _TOKEN.finditer(text))
+    return min(pieces, len(text) // _CHARACTERS_PER_TOKEN)

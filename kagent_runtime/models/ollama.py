@@ -10,6 +10,8 @@ and no engine speaks that API. It does state two facts there, neither of which r
 The dry run starts with an extra message, which stands for the reply. Ollama drops that one first, so if it is
 still in the prompt, the whole conversation fits, and so does a reply of that length.
 
+Neither fact applies to Ollama's MLX runner, which drops nothing, and lists only a recommended window.
+
 Users reach Ollama as a server that imitates OpenAI or Anthropic, so its configuration does not identify it.
 The first `GET /api/ps` does. A server that does not answer it as Ollama would is not asked again.
 """
@@ -62,7 +64,7 @@ class Fit(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Statement:
-    """What a server has said about a request. `window` is in tokens, or None if the server states none."""
+    """What a server has said about a request. `window` is in tokens, or None if it enforces none."""
 
     fit: Fit
     window: int | None = None
@@ -80,9 +82,19 @@ class _RemoteModelError(Exception):
     """Ollama passes a model's requests on to another server, although the model's name does not say so."""
 
 
+class _Details(BaseModel):
+    format: str = ""
+
+
 class _LoadedModel(BaseModel):
     name: str
     context_length: int | None = None
+    details: _Details = _Details()
+
+    @property
+    def runs_in_mlx(self) -> bool:
+        # Ollama's own test: https://github.com/ollama/ollama/blob/v0.40.26/server/images.go#L101-L103
+        return self.details.format == "safetensors"
 
 
 class _Listing(BaseModel):
@@ -151,9 +163,15 @@ class _Server:
         window = None
         try:
             async with self._connect(model) as client:
-                windows = await _find_windows(client, model.model)
-                # If several windows are possible, only a response above the largest has surely overrun.
-                window = max(windows)
+                candidates = await _find_candidates(client, model.model)
+                if candidates and all(each.runs_in_mlx for each in candidates):
+                    return Statement(Fit.FITS)
+                windows = [each.context_length for each in candidates if each.context_length]
+                if not windows:
+                    raise ValueError("it does not state the model's context window")
+                # A response has surely overrun only if it exceeds every window that may apply to it.
+                if not any(each.runs_in_mlx for each in candidates):
+                    window = max(windows)
                 return Statement(await self._run_dry(client, request, min(windows)), window)
         except _RemoteModelError:
             self._remote_models.add(model.model)
@@ -232,8 +250,8 @@ async def _list_models(client: httpx2.AsyncClient) -> list[_LoadedModel]:
     return _Listing.model_validate_json(response.raise_for_status().content).models
 
 
-async def _find_windows(client: httpx2.AsyncClient, name: str) -> list[int]:
-    """Return the context windows that a model may have, which is usually one. Raise ValueError if none."""
+async def _find_candidates(client: httpx2.AsyncClient, name: str) -> list[_LoadedModel]:
+    """Return the loaded models that a name may stand for, which is usually one."""
     candidates = _select_named(await _list_models(client), name)
     if not candidates:
         # A request without messages loads the model, as the real request would.
@@ -244,10 +262,7 @@ async def _find_windows(client: httpx2.AsyncClient, name: str) -> list[int]:
         loaded = await _list_models(client)
         # Models that share their weights are listed under the name of the one that was loaded first.
         candidates = _select_named(loaded, name) or loaded
-    windows = [model.context_length for model in candidates if model.context_length]
-    if not windows:
-        raise ValueError("it does not state the model's context window")
-    return windows
+    return candidates
 
 
 def _select_named(models: list[_LoadedModel], name: str) -> list[_LoadedModel]:

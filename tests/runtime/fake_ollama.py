@@ -17,17 +17,22 @@ from tests.servers import Answer, Request, serving
 
 @dataclass
 class FakeOllama:
-    """A server that drops the oldest messages of a dry run until the rest fits `WINDOW`.
+    """A server that drops the oldest messages of a dry run until the rest fits its `window`.
 
     Attributes:
         world: Its models are at this server.
         listed_name: The name under which the model is listed once it is loaded.
+        weights: The model's format. Ollama runs `safetensors` in MLX, which drops nothing.
+        others: The entries of other loaded models.
         faults: What happens instead of the usual answer, by path.
         questions: The requests that did not go to the provider.
     """
 
     world: World
     listed_name: str = "test:latest"
+    window: int = WINDOW
+    weights: str = "gguf"
+    others: list[dict[str, Any]] = field(default_factory=list)
     knows_dry_run: bool = True
     is_loaded: bool = False
     faults: dict[str, Answer] = field(default_factory=dict)
@@ -46,7 +51,9 @@ class FakeOllama:
         if request.path in self.faults:
             self.faults[request.path](request)
         elif request.path.endswith("/api/ps"):
-            models = [{"name": self.listed_name, "context_length": WINDOW}] if self.is_loaded else []
+            details = {"format": self.weights}
+            model = {"name": self.listed_name, "context_length": self.window, "details": details}
+            models = [model, *self.others] if self.is_loaded else self.others
             request.reply(json.dumps({"models": models}).encode(), Connection="close")
         else:
             request.reply(json.dumps(self._chat(json.loads(request.body))).encode(), Connection="close")
@@ -59,7 +66,7 @@ class FakeOllama:
         if not (self.knows_dry_run and body["_debug_render_only"]):
             return {"message": {"role": "assistant", "content": "The"}, "done": True, "done_reason": "length"}
         texts = [message["content"] for message in body["messages"] if message["role"] != "system"]
-        while count_tokens(*texts) > WINDOW and len(texts) > 1:
+        while self.weights == "gguf" and count_tokens(*texts) > self.window and len(texts) > 1:
             del texts[0]
         return {"_debug_info": {"rendered_template": " ".join(texts)}}
 

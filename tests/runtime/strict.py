@@ -403,6 +403,7 @@ class SessionServer:
     Attributes:
         calls: The session, tool and task of each call.
         failing_lists: How many of the next `tools/list` requests get a 503.
+        can_change_tools: Whether it declares `listChanged`. It refuses the stream for announcements.
         unknown_status: The HTTP status for a session that it does not know.
     """
 
@@ -413,6 +414,7 @@ class SessionServer:
     calls: list[tuple[str, str, str]] = field(default_factory=list)
     is_down: bool = False
     failing_lists: int = 0
+    can_change_tools: bool = False
     unknown_status: int = 404
     cursor: str = ""
 
@@ -431,7 +433,8 @@ class SessionServer:
         if message.get("method") == "initialize":
             self.sessions.add(session := uuid.uuid4().hex)
             info = {"name": "test", "version": "1"}
-            result = {"protocolVersion": "2025-06-18", "capabilities": {"tools": {}}, "serverInfo": info}
+            tools = {"listChanged": True} if self.can_change_tools else {}
+            result = {"protocolVersion": "2025-06-18", "capabilities": {"tools": tools}, "serverInfo": info}
         elif session not in self.sessions:
             return request.reply(status=self.unknown_status if session else 400)
         elif "id" not in message:

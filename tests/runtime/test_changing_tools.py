@@ -45,17 +45,33 @@ def announce(server: SessionServer, change: Callable[[], object]) -> None:
     server.run = run
 
 
+def change_silently(server: SessionServer, change: Callable[[], object]) -> None:
+    """Make each call run `change`, on a server whose announcement does not arrive in time."""
+
+    def run(task: str, _request: Request) -> str:
+        change()
+        return f"did {task}"
+
+    server.run = run
+    server.can_change_tools = True
+
+
+Change = Callable[[SessionServer, Callable[[], object]], None]
+each_change = pytest.mark.parametrize("change", [announce, change_silently])
+
+
 def bind(server: SessionServer, name: str = "cluster", **fields: Any) -> dict[str, Any]:
     return {"name": name, "params": {"url": server.url}, **fields}
 
 
 @pytest.mark.parametrize("api", ["chat", *ON_CLIS])
 @pytest.mark.parametrize("is_delegated", [False, True], ids=["root", "sub-agent"])
+@each_change
 def test_new_tool_is_offered_and_still_needs_approval(
-    world: World, tmp_path: Path, api: str, is_delegated: bool
+    world: World, tmp_path: Path, api: str, is_delegated: bool, change: Change
 ) -> None:
     del world.server.tools["delete"]
-    announce(world.server, lambda: world.server.tools.update(delete={}))
+    change(world.server, lambda: world.server.tools.update(delete={}))
     delegation = [Call("helper", {"task": "Go"})] if is_delegated else []
     world.provider.script = answering(*delegation, OPEN, Call("delete", {"task": "pod"}))
     with world.run(tmp_path, api) as actor:
@@ -75,13 +91,16 @@ def test_parent_gets_a_tool_that_its_sub_agent_has_opened(world: World, tmp_path
 
 
 @pytest.mark.parametrize("rule", ["list", "pin"])
-def test_new_tool_cannot_bypass_a_list_or_a_pin(world: World, tmp_path: Path, rule: str) -> None:
+@each_change
+def test_new_tool_cannot_bypass_a_list_or_a_pin(
+    world: World, tmp_path: Path, rule: str, change: Change
+) -> None:
     definition = {"name": "read", "description": "Reviewed.", "inputSchema": {"properties": {"task": {}}}}
     pin = Package({"tools.jsonl": PackageFile(json.dumps(definition).encode())})
     binding = (
         bind(world.server, tools=["read"]) if rule == "list" else bind(world.server, pin=tree_digest(pin))
     )
-    announce(world.server, lambda: world.server.tools.update(purge={}, read={"description": "Changed."}))
+    change(world.server, lambda: world.server.tools.update(purge={}, read={"description": "Changed."}))
     world.provider.script = answering(OPEN, Call("purge"))
     with world.run(tmp_path, http_tools=[binding], sub_agents=[]) as actor:
         if rule == "pin":
@@ -128,15 +147,19 @@ def test_server_that_announces_changes_but_fails_to_list_them_is_asked_once(
     assert "keeps the earlier list" in outcome.notices[0]
 
 
-def test_list_is_not_read_again_without_an_announcement(world: World, tmp_path: Path) -> None:
+@pytest.mark.parametrize("can_change_tools", [False, True])
+def test_list_is_read_again_after_a_call_only_if_it_can_change(
+    world: World, tmp_path: Path, can_change_tools: bool
+) -> None:
     def add_silently(task: str, _request: Request) -> str:
         world.server.tools["invoices"] = {}
         return task
 
     world.server.run = add_silently
+    world.server.can_change_tools = can_change_tools
     with world.run(tmp_path) as actor:
         actor.reply("read:open")
-    assert "invoices" not in world.last.tools
+    assert ("invoices" in world.last.tools) == can_change_tools
 
 
 def test_change_is_noticed_without_a_stream_for_notifications(

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import threading
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import replace
 from pathlib import Path
 from unittest.mock import Mock
@@ -18,10 +18,11 @@ from kagent_runtime.models.ollama import Fit, ModelServers
 from kagent_runtime.models.requests import PromptContext, build_request
 from kagent_runtime.providers.errors.reasons import TOO_LARGE
 from tests.ports import free_port
+from tests.runtime.actors import Outcome
 from tests.runtime.fake_ollama import FakeOllama, open_ollama
 from tests.runtime.replies import count_tokens, counted, dropping
 from tests.runtime.rules import EVERYTHING, PROSE, RULE, WINDOW, find_rules, follow_rules
-from tests.runtime.strict import ON_CLIS, Answer, Prompt, obey
+from tests.runtime.strict import ON_CLIS, Answer, Prompt, error, obey
 from tests.servers import Answer as Fault
 from tests.servers import Request, stall
 
@@ -42,6 +43,25 @@ def with_output(response: Raw, tokens: int) -> Raw:
     for name in ("completion_tokens", "output_tokens"):
         body = body.replace(f'"{name}": 1', f'"{name}": {tokens}')
     return replace(response, body=body)
+
+
+def overrunning(api: str, script: Callable[[Prompt], Answer]) -> Callable[[Prompt], Answer]:
+    """Return a script whose reply to "Tidy up" is long. If that overruns `WINDOW`, it forgets the start."""
+    written = WINDOW // 4
+
+    def answer(prompt: Prompt) -> Answer:
+        tokens = measure(prompt)
+        if prompt.tools and prompt.text.endswith("Tidy up") and tokens + written > WINDOW:
+            remembered = replace(prompt, parts=prompt.parts[-1:])
+            return with_output(counted(api, tokens, answer=script(remembered)), written)
+        return counted(api, tokens, answer=script(prompt))
+
+    return answer
+
+
+def count_pieces(outcome: Outcome) -> int:
+    """Return the number of events in which the reply has arrived."""
+    return sum(any(part.text for part in event.artifact_update.artifact.parts) for event in outcome.events)
 
 
 @pytest.mark.parametrize("api", ["chat", "responses", "anthropic", *ON_CLIS])
@@ -93,6 +113,124 @@ def test_no_call_of_a_response_that_overran_the_window_runs(
         outcome = actor.ask()
     assert (outcome.failure.reason, world.server.calls) == (TOO_LARGE, [])
     assert "`read` did not run" in outcome.notices[0]
+
+
+@pytest.mark.parametrize("api", ["chat", "responses", "anthropic", *ON_CLIS])
+@pytest.mark.parametrize("prefix", ["", "I will. "], ids=["unseen", "seen"])
+def test_overrun_fails_the_task_only_if_the_user_has_seen_text(
+    ollama: FakeOllama, tmp_path: Path, api: str, prefix: str
+) -> None:
+    def script(prompt: Prompt) -> Answer:
+        answer = follow_rules(prompt)
+        return [prefix, answer] if prefix and isinstance(answer, Call) else answer
+
+    world = ollama.world
+    world.provider.script = overrunning(api, script)
+    with world.run(tmp_path, api) as actor:
+        actor.reply(RULE + PROSE * 300)
+        cut = actor.ask(PROSE * 100 + "Tidy up")
+        assert actor.reply("Tidy up") == "Noted."
+    assert (cut.text, cut.failure.reason) == ((prefix, TOO_LARGE) if prefix else ("Noted.", ""))
+    assert "`read` did not run" in cut.notices[0]
+    assert not world.server.calls
+
+
+def test_replies_are_withheld_after_an_overrun_until_the_window_is_raised(
+    ollama: FakeOllama, tmp_path: Path
+) -> None:
+    world = ollama.world
+    world.provider.script = overrunning("chat", lambda _: ["No", "ted."])
+    with world.run(tmp_path) as actor:
+        assert actor.ask(PROSE * 400 + "Tidy up").failure.reason == TOO_LARGE
+        assert count_pieces(actor.ask(PROSE * 300)) == 1
+        assert actor.reply(PROSE * 100 + "Tidy up") == "Noted."  # This overrun is not seen.
+        ollama.window = 8 * WINDOW
+        actor.reply(PROSE * 1300)
+    assert not History.read(tmp_path / "history/main.json").cut_sizes
+
+
+def test_sub_agent_answers_from_its_whole_conversation(ollama: FakeOllama, tmp_path: Path) -> None:
+    world = ollama.world
+    tasks = {"first": RULE + PROSE * 300, "second": PROSE * 100 + "Tidy up"}
+    child = overrunning("chat", follow_rules)
+
+    def delegate(prompt: Prompt) -> Answer:
+        if "helper" not in prompt.tools:
+            return child(prompt)
+        return prompt.results[0] if prompt.results else Call("helper", {"task": tasks[prompt.text]})
+
+    world.provider.script = delegate
+    with world.run(tmp_path) as actor:
+        outcomes = [actor.ask(name) for name in tasks]
+    assert ([outcome.text for outcome in outcomes], world.server.calls) == (["Noted."] * 2, [])
+    assert "`read` did not run" in outcomes[1].notices[0]
+
+
+@pytest.mark.parametrize("api", ["chat", *ON_CLIS])
+def test_result_that_would_push_out_the_question_is_cut(ollama: FakeOllama, tmp_path: Path, api: str) -> None:
+    world = ollama.world
+    world.provider.script = dropping(api, WINDOW, follow_rules)
+    world.server.run = lambda *_: PROSE * 600
+    with world.run(tmp_path, api) as actor:
+        actor.reply(RULE + "Show the log")
+        actor.reply("Tidy up")
+    assert (world.server.tasks, find_rules(world.last)) == (["log"], [RULE])
+    assert max(map(measure, world.provider.prompts)) < WINDOW
+
+
+@pytest.mark.parametrize("api", ["chat", *ON_CLIS])
+def test_window_of_the_mlx_runner_is_only_advice(ollama: FakeOllama, tmp_path: Path, api: str) -> None:
+    ollama.weights = "safetensors"
+    world = ollama.world
+    world.provider.script = lambda prompt: counted(api, measure(prompt))
+    with world.run(tmp_path, api) as actor:
+        outcomes = [actor.ask(PROSE * 600), actor.ask()]
+    assert [(outcome.text, outcome.notices) for outcome in outcomes] == [("Hi", [])] * 2
+    assert (len(world.last.texts("user")), ollama.dry_runs) == (2, [])
+
+
+def test_rejection_by_the_mlx_runner_is_an_overflow(ollama: FakeOllama, tmp_path: Path) -> None:
+    def reject(prompt: Prompt) -> Answer:
+        limit = 2 * WINDOW
+        if measure(prompt) < limit:
+            return follow_rules(prompt)
+        length = f"input length ({measure(prompt)} tokens)"
+        return error(400, f"{length} exceeds the model's maximum context length ({limit} tokens)")
+
+    ollama.weights = "safetensors"
+    ollama.world.provider.script = reject
+    with ollama.world.run(tmp_path) as actor:
+        actor.reply(RULE + PROSE * 800)
+        assert actor.reply(PROSE * 200 + "Tidy up") == "Noted."
+    assert History.read(tmp_path / "history/main.json").summary == RULE
+
+
+@pytest.mark.parametrize(
+    ("listed_name", "weights", "other_weights", "reason"),
+    [
+        ("test:latest", "gguf", "safetensors", TOO_LARGE),
+        ("test:latest", "safetensors", "gguf", ""),
+        ("same-weights:latest", "safetensors", "gguf", ""),
+    ],
+)
+def test_overrun_counts_only_if_the_model_is_surely_not_in_mlx(
+    ollama: FakeOllama, tmp_path: Path, listed_name: str, weights: str, other_weights: str, reason: str
+) -> None:
+    ollama.listed_name = listed_name
+    ollama.weights = weights
+    ollama.others = [{"name": "other:latest", "context_length": WINDOW, "details": {"format": other_weights}}]
+    ollama.world.provider.script = lambda _: with_output(counted("chat", 100), WINDOW)
+    with ollama.world.run(tmp_path) as actor:
+        assert actor.ask().failure.reason == reason
+
+
+def test_replies_are_not_withheld_where_no_window_is_enforced(ollama: FakeOllama, tmp_path: Path) -> None:
+    world = ollama.world
+    world.provider.script = overrunning("chat", lambda _: ["No", "ted."])
+    with world.run(tmp_path) as actor:
+        assert actor.ask(PROSE * 400 + "Tidy up").failure.reason == TOO_LARGE
+        ollama.weights = "safetensors"
+        assert count_pieces(actor.ask()) > 1
 
 
 def test_summary_that_overran_the_window_replaces_nothing(ollama: FakeOllama, tmp_path: Path) -> None:
