@@ -13,10 +13,9 @@ import re
 from typing import Final
 
 from pydantic_ai.messages import ModelMessage, ModelResponse, TextPart, ToolReturnPart, UserPromptPart
-from pydantic_ai.usage import RequestUsage
 
 from kagent_runtime.models.history import is_prompt, part_text
-from kagent_runtime.models.requests import CompletionRequest, PromptContext
+from kagent_runtime.models.requests import CompletionRequest
 
 _TOKEN: Final = re.compile(
     r"""
@@ -35,30 +34,30 @@ _MIN_REAL_COUNT: Final = 16
 _MIN_SHARE: Final = 0.98
 """Two deployments of one model may have different templates."""
 _SMALLEST_WINDOW: Final = 2048
-"""No server is suspected of cutting a request that may be this short, so splitting a summary has an end."""
+"""A request that may fit this window is not judged, so splitting a summary has an end."""
 _CHARACTERS_PER_TOKEN: Final = 4
 """A gateway without a tokenizer estimates its counts in this way."""
 
 
 def is_count_low(request: CompletionRequest, response: ModelResponse) -> bool:
     """Return whether the server has counted so few tokens that it may have dropped a part of `request`."""
-    counted = response.usage.input_tokens + _count_cached_tokens(response.usage)
+    usage = response.usage
+    # Providers include cached tokens in the input tokens, but some gateways report them separately, or in
+    # fields of their own. We cannot tell which, so we would rather count them twice than raise a false alarm.
+    cached = usage.cache_read_tokens + usage.cache_write_tokens
+    if not cached:
+        cached = sum(count for name, count in usage.details.items() if "cache" in name)
+    counted = usage.input_tokens + cached
     fewest = _find_lower_bound(request, response.model_name)
     if counted < _MIN_REAL_COUNT or fewest <= _SMALLEST_WINDOW:
         return False
     return counted < fewest * _MIN_SHARE
 
 
-def _count_cached_tokens(usage: RequestUsage) -> int:
-    # Providers include cached tokens in the input tokens, but some gateways report them separately, or in
-    # fields of their own. We cannot tell which, so we would rather count them twice than raise a false alarm.
-    cached = usage.cache_read_tokens + usage.cache_write_tokens
-    return cached or sum(count for name, count in usage.details.items() if "cache" in name)
-
-
 def _find_lower_bound(request: CompletionRequest, model_name: str | None) -> int:
     """Return the fewest tokens that a request can have for the model that has answered it."""
-    tokens = _estimate_context(request.context)
+    tokens = _estimate(request.context.instructions)
+    tokens += sum(_estimate(tool.description or "") for tool in request.context.tools)
     # Providers discard reasoning when its turn ends, so a count that includes any is valid only until then.
     lasting_tokens = tokens
     has_reasoned = False
@@ -69,7 +68,7 @@ def _find_lower_bound(request: CompletionRequest, model_name: str | None) -> int
         if isinstance(message, ModelResponse):
             # If nothing before this response has changed, the model has already counted that part for us.
             is_unchanged = (message.metadata or {}).get("prefix") == prefix
-            # A gateway may fail over to a model with another tokenizer, which it then names in the response.
+            # A gateway may fail over to a model with another tokenizer.
             if is_unchanged and message.model_name == model_name:
                 tokens = max(tokens, message.usage.input_tokens)
                 if not has_reasoned:
@@ -79,10 +78,6 @@ def _find_lower_bound(request: CompletionRequest, model_name: str | None) -> int
         tokens += added
         lasting_tokens += added
     return tokens
-
-
-def _estimate_context(context: PromptContext) -> int:
-    return _estimate(context.instructions) + sum(_estimate(tool.description or "") for tool in context.tools)
 
 
 def _estimate_message(message: ModelMessage) -> int:
