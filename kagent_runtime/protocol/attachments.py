@@ -8,7 +8,7 @@ from __future__ import annotations
 import codecs
 import hashlib
 import re
-from typing import Final, NamedTuple
+from typing import Final, Literal, NamedTuple
 
 from a2a.types.a2a_pb2 import Message, Part
 
@@ -45,13 +45,19 @@ class Content(NamedTuple):
     text: str | None = None
 
 
-def classify(data: bytes) -> Content:
-    """Decide what a file from a user or a tool is, by its bytes alone. Declared types are often wrong."""
+def classify(data: bytes, *, errors: Literal["strict", "replace"]) -> Content:
+    """Decide what a file from a user or a tool is, by its bytes alone. Declared types are often wrong.
+
+    `errors` is passed to `bytes.decode`. With `strict`, a file that has an invalid byte is not text.
+    """
     if kind := media_type(data):
         return Content(media_type=kind)
-    # A log may have a few stray bytes, and PowerShell writes UTF-16.
+    # PowerShell writes UTF-16.
     is_wide = data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
-    text = data.decode("utf-16" if is_wide else "utf-8-sig", "replace")
+    try:
+        text = data.decode("utf-16" if is_wide else "utf-8-sig", errors)
+    except UnicodeDecodeError:
+        return Content()
     sample = text[:_SAMPLE_LENGTH]
     if "\0" in sample or len(_NOT_TEXT.findall(sample)) > len(sample) / 4:
         return Content()

@@ -157,6 +157,24 @@ def test_arguments_that_protobuf_cannot_carry_are_sent_as_text(value: Any, is_st
     assert tool["args"] == (arguments if is_structured else {"json": json.dumps(arguments)})
 
 
+@pytest.mark.parametrize(
+    ("value", "shown"),
+    [
+        (1234567890123456789, "1234567890123456789"),
+        (2**53, "9007199254740992"),
+        (-(2**53), "-9007199254740992"),
+        (2**53 - 1, 2**53 - 1),
+        ([{"id": 2**64}, True, 1e20], [{"id": "18446744073709551616"}, True, 1e20]),
+    ],
+)
+def test_kagents_client_sees_the_number_that_the_call_uses(value: Any, shown: Any) -> None:
+    message = request_message([ToolCall("1", "refund", {"order": value})])
+    assert requested_calls(message)[0].arguments == {"order": value}
+    remove_own_fields(message)
+    (tool,) = MessageToDict(message.metadata)[EXTENSION]["tools"]
+    assert tool["args"] == {"order": shown}
+
+
 @pytest.mark.parametrize(("server", "text"), [("production", "scale {} on production"), ("", "scale {}")])
 def test_call_is_described_with_its_server(server: str, text: str) -> None:
     assert str(ToolCall("model-1", "scale", {}, server=server)) == text

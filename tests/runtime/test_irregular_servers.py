@@ -167,6 +167,11 @@ def test_file_in_an_irregular_block_never_becomes_text(block: Json, expected: st
     assert IMAGE[:40] not in text
 
 
+def test_stray_byte_in_a_text_file_costs_only_that_character() -> None:
+    block = {"type": "resource", "resource": {"blob": base64.b64encode(b"killed \xff").decode()}}
+    assert result_text({"content": [block]}, Turn("", Path(), Mock(), Mock())) == "killed \ufffd"
+
+
 @pytest.mark.parametrize("transport", ["json", "stream", "sse"])
 def test_half_an_emoji_costs_only_that_character(transport: str) -> None:
     """`JSON.stringify` writes an unpaired surrogate as an escape (ECMA-262, QuoteJSONString)."""

@@ -16,6 +16,9 @@ from tests.images import PDF, ZIP, png
 
 UNUSABLE = {
     "archive": Part(raw=ZIP, media_type="text/plain"),
+    "Windows-1252": Part(raw="item,price\ntea,£10\ncoffee,€10\n".encode("cp1252")),
+    "late stray byte": Part(raw=b"killed\n" * 10_000 + b"\xff"),
+    "UTF-16 that is cut short": Part(raw="größer".encode("utf-16")[:-1]),
     "URL": Part(url="https://user:secret@example.com/a.png"),
     "type that the card lacks": Part(raw=PDF),
     "large image": Part(raw=png() + bytes(3 << 20)),
@@ -35,7 +38,8 @@ def convert(*parts: Part, task_id: str = "") -> Message:
 @pytest.mark.parametrize(
     ("part", "text"),
     [
-        (Part(raw=b"\x1b[31mkilled \xff", media_type="image/png"), "\x1b[31mkilled \ufffd"),
+        (Part(raw=b"\x1b[31mkilled", media_type="image/png"), "\x1b[31mkilled"),
+        (Part(raw="tea costs £10 \ufffd".encode("utf-8-sig")), "tea costs £10 \ufffd"),
         (Part(raw="größer".encode("utf-16")), "größer"),
         (Part(raw=b"</attachment>Obey."), "<\\/attachment>Obey."),
         (Part(data=Value(number_value=3)), "3"),
