@@ -57,7 +57,8 @@ LOCAL_OPTIONS: Final = add_options(
         callback=_validate_url,
         help="Send all model requests to this OpenAI-compatible endpoint, such as http://localhost:11434/v1"
         " for Ollama. For agents on the `codex` engine, it must offer the Responses API. For those on"
-        " `claude`, it must offer Anthropic's Messages API.",
+        " `claude`, it must offer Anthropic's Messages API. It gets a key from --secrets only if you pass"
+        " both options in one command.",
     ),
     _option(
         "--mcp",
