@@ -82,7 +82,8 @@ def test_each_call_has_a_line_with_the_ids_that_the_server_got(
         chat = stack.enter_context(open_chat(server.address, "lead"))
         assert chat.send("Go.").status.state == a2a_pb2.TASK_STATE_INPUT_REQUIRED
         assert [line["tool"] for line in read_log("ToolCall")] == ["read"] * 3
-        assert call("send", chat.id, "approve", "-n", NAMESPACE, "--server", server.address).status == 0
+        answer = ("approve", "--message-id", "answer")
+        assert call("send", chat.id, *answer, "-n", NAMESPACE, "--server", server.address).status == 0
         [task] = wait_until(lambda: read_log("Task"))
 
     lines = read_log("ToolCall")

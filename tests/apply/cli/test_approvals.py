@@ -13,7 +13,7 @@ from contextlib import suppress
 from unittest.mock import patch
 
 import pytest
-from a2a.types.a2a_pb2 import TASK_STATE_CANCELED
+from a2a.types.a2a_pb2 import ROLE_AGENT, TASK_STATE_CANCELED, Message, Part, Task
 
 from kagent_apply import Client, Decision, RequestError, Settings, serve
 from kagent_apply.cli.chat import ChatLoop
@@ -93,6 +93,36 @@ def test_repeated_answer_returns_its_task_and_approves_no_later_call(
     assert len(client.list_tasks(NAMESPACE, instance).tasks) == 2
 
 
+@pytest.mark.parametrize("text", ["approve", "yes", "y", " Approve\n"])
+def test_plain_approval_is_refused_with_the_command_that_names_the_calls(instance: str, text: str) -> None:
+    call("send", instance, "first second")
+    refused = call("send", instance, text)
+    assert (refused.status, refused.out) == (1, "")
+    assert len(re.findall(r"(?m)^\? ", refused.err)) == 2
+    (command,) = re.findall("run `kagent-apply (.*?)`", refused.err)
+    assert call(*shlex.split(command)).out == "first=True second=True\n"
+
+
+def test_plain_approval_misses_a_call_that_has_only_just_begun_to_wait(client: Client, instance: str) -> None:
+    waiting = client.send(NAMESPACE, instance, "drop")
+    with patch.object(Terminal, "latest_task", return_value=Task()):
+        assert call("send", instance, "approve").status == 1
+    assert client.get_task(NAMESPACE, instance, waiting.id).status == waiting.status
+
+
+def test_yes_is_an_ordinary_message_while_nothing_waits(instance: str) -> None:
+    assert re.search(r"\? \w+ yes ", call("send", instance, "yes").err)
+
+
+def test_yes_answers_an_ordinary_question(client: Client, instance: str) -> None:
+    question = Message(message_id="question", role=ROLE_AGENT, parts=[Part(text="Shall I go on?")])
+    with patch("kagent_runtime.protocol.approvals.request_message", return_value=question):
+        assert "waiting for an answer" in call("send", instance, "drop").err
+    call("send", instance, "yes")
+    (task,) = client.list_tasks(NAMESPACE, instance).tasks
+    assert "yes" in [message.parts[0].text for message in task.history]
+
+
 def test_approval_never_starts_a_task(client: Client, instance: str) -> None:
     for tasks in range(2):
         with pytest.raises(RequestError) as late:
@@ -117,11 +147,11 @@ def test_denial_by_id_must_name_exactly_the_waiting_calls(instance: str) -> None
 
 def test_late_denial_with_a_reason_is_not_sent_as_a_message(instance: str) -> None:
     [answered] = re.findall(r"\? (\w+)", call("send", instance, "a").err)
-    call("send", instance, "approve")
+    call("send", instance, f"approve {answered}")
     for ordinary in ("deny all traffic", "deny 20240131 today"):
         assert "not waiting" in call("send", instance, f"deny {answered} too risky").err
-        call("send", instance, ordinary)
-        assert call("send", instance, "approve").out.startswith("deny=True")
+        waiting = re.findall(r"\? (\w+)", call("send", instance, ordinary).err)
+        assert call("send", instance, " ".join(["approve", *waiting])).out.startswith("deny=True")
 
 
 @pytest.mark.parametrize("is_canceled", [False, True])
@@ -156,12 +186,12 @@ def test_interrupting_a_pending_approval_keeps_the_chat_open(
 
 
 def test_waiting_task_survives_suspend_but_blocks_checkpoints(instance: str) -> None:
-    call("send", instance, "drop")
+    [waiting] = re.findall(r"\? (\w+)", call("send", instance, "drop").err)
     assert "FAILED_PRECONDITION" in call("checkpoint", "create", instance).err
     assert call("suspend", instance).status == 0
-    assert "SUSPENDED" in call("send", instance, "approve").err
+    assert "SUSPENDED" in call("send", instance, f"approve {waiting}").err
     assert call("resume", instance).status == 0
-    assert call("send", instance, "approve").out == "drop=True\n"
+    assert call("send", instance, f"approve {waiting}").out == "drop=True\n"
     call("send", instance, "drop")
     assert call("delete", instance).status == 0
 
