@@ -38,7 +38,7 @@ def _check_namespaces(policy: AccessPolicy, served_namespaces: Set[str]) -> Diag
     protected: set[tuple[str, str]] = set()
     for requirement in policy.requirements:
         protected.update(("`requireApprover`", namespace) for namespace in requirement.namespaces)
-    # In the namespace that was meant, a rule for a group could let the application in without its user.
+    # If the rule is for a group, another rule could let its members in without a user where it was meant.
     for rule in policy.rules:
         if rule.end_users is not None:
             protected.update(("a rule with `endUsers`", namespace) for namespace in rule.namespaces)
@@ -76,5 +76,5 @@ def _find_pooling_subjects(policy: AccessPolicy, token_holders: Sequence[Caller]
         own_rules = [rule for rule in policy.rules if rule.end_users is None and rule.names_subject(caller)]
         for namespace in namespaces:
             is_let_in = any(rule.covers(namespace) for rule in own_rules)
-            if is_let_in and policy.expects_end_user(caller, namespace):
+            if is_let_in and policy.has_end_user_rule(caller, namespace):
                 yield caller.subject

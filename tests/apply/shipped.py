@@ -48,7 +48,9 @@ class ShippedSettings:
         self._ca.cert_pem.write_to_path(self.ca_file)
         self.renew_certificate()
         (self._mounts / "jwks.json").write_bytes(_KEY_SET)
-        policy = {"rules": [{"subjects": ["*"], "namespaces": ["*"], "verbs": list(verbs)}]}
+        policy: dict[str, Any] = {"rules": [{"subjects": ["*"], "namespaces": ["*"], "verbs": list(verbs)}]}
+        if "approve" in verbs:
+            policy["requireApprover"] = [{"namespaces": ["*"]}]
         self.token = self.sign_token(CALLER)
         self.headers = {"authorization": f"Bearer {self.token}"}
 

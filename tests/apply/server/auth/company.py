@@ -18,6 +18,7 @@ from a2a.types.a2a_pb2 import Task
 
 from kagent_apply import Client, Settings, serve
 from kagent_apply.api.end_users import END_USER_HEADER
+from kagent_apply.server.auth.policy import parse_policy
 from kagent_runtime.engine import ApprovalRequiredError, EchoEngine, Turn
 from kagent_runtime.protocol.approvals import ToolCall
 from tests.apply.cli.calling import call
@@ -95,7 +96,12 @@ class Company:
         turn.write(text)
 
     def set_policy(self, *rules: dict[str, list[str]], **spec: Any) -> None:
-        write_access_file(self.directory / "policy", kind="AccessPolicy", spec={"rules": rules, **spec})
+        path = write_access_file(
+            self.directory / "policy", kind="AccessPolicy", spec={"rules": rules, **spec}
+        )
+        parse_policy(
+            str(path), path.read_bytes()
+        )  # The server would only log an error, and keep the old one.
         self.server.reload()
 
     def client(self, who: str) -> Client:

@@ -22,6 +22,7 @@ import trustme
 
 from kagent_apply import Settings, serve
 from kagent_apply.server.auth.model import Verb
+from kagent_apply.server.auth.policy import parse_policy
 from tests.apply.revisions.harness import NAMESPACE
 from tests.apply.server.a2a_agent import write_access_file
 from tests.apply.server.auth.certificates import issue_certificate
@@ -56,7 +57,7 @@ class Authentication:
 
 
 def _use_tokens(directory: Path) -> Authentication:
-    """Configure static tokens. Only this server has a policy, and the users that testing it takes."""
+    """Configure static tokens. Only this server has a detailed policy, and the users to test it with."""
     rules: list[dict[str, Any]] = [
         {"subjects": [OWNER, OTHER], "namespaces": ["*"], "verbs": ["*"]},
         {"subjects": [OPERATOR], "namespaces": [NAMESPACE], "verbs": ["*", "all-creators"]},
@@ -70,9 +71,10 @@ def _use_tokens(directory: Path) -> Authentication:
         rules.append({"subjects": [f"without-{missing}"], "namespaces": ["other"], "verbs": [missing]})
     users = {subject: Credential(f"token-{number:032}") for number, subject in enumerate(subjects)}
     tokens = [{"subject": subject, "token": user.token} for subject, user in users.items()]
+    policy = {"rules": rules, "requireApprover": [{"namespaces": ["*"]}]}
     settings = {
         "tokens": write_access_file(directory / "tokens", kind="TokenList", spec={"tokens": tokens}),
-        "policy": write_access_file(directory / "policy", kind="AccessPolicy", spec={"rules": rules}),
+        "policy": write_access_file(directory / "policy", kind="AccessPolicy", spec=policy),
     }
     strangers = {"no token": Credential(), "a part of the owner's token": Credential(users[OWNER].token[:-1])}
     return Authentication(settings, users, strangers)
@@ -80,7 +82,9 @@ def _use_tokens(directory: Path) -> Authentication:
 
 def _use_oidc(directory: Path) -> Authentication:
     keys = replace_file(directory / "keys", key_set(jwk("ES256")).decode())
-    settings = {"oidc_issuer": ISSUER, "oidc_audiences": AUDIENCE, "oidc_jwks": keys}
+    rules = [{"subjects": ["*"], "namespaces": ["*"], "verbs": ["*"]}]
+    policy = write_access_file(directory / "policy", kind="AccessPolicy", spec={"rules": rules})
+    settings = {"oidc_issuer": ISSUER, "oidc_audiences": AUDIENCE, "oidc_jwks": keys, "policy": policy}
     users = {name: Credential(sign_token(current_claims(sub=name), "ES256")) for name in (OWNER, OTHER)}
     forged = sign_token(current_claims(sub=OWNER), "ES256", number=1)
     return Authentication(settings, users, {"no token": Credential(), "a forged token": Credential(forged)})
@@ -150,6 +154,9 @@ class Server:
         original = path.read_text()
         spec["rules"] = [{"namespaces": [NAMESPACE], **rule} for rule in rules]
         replace_file(path, json.dumps({**json.loads(original), "spec": spec}))
+        parse_policy(
+            str(path), path.read_bytes()
+        )  # The server would only log an error, and keep the old one.
         self._running.reload()
         try:
             yield

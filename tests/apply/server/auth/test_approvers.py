@@ -12,16 +12,20 @@ from a2a.types.a2a_pb2 import TASK_STATE_CANCELED, TASK_STATE_COMPLETED, TASK_ST
 
 from kagent_apply import Decision, RequestError, ToolCall
 from kagent_apply.api.gitops.v1alpha1.approvals_pb2 import Approval
+from kagent_apply.cli.approvals import approval_text
 from kagent_apply.server.policy_checks import check_policy
 from kagent_runtime.protocol import SENDER_KEY, replay_events, reply_text
 from kagent_runtime.protocol.approvals import EXTENSION, pending_calls
+from tests.apply.cli.calling import call as run_command
 from tests.apply.revisions.harness import NAMESPACE
+from tests.apply.server.a2a_agent import write_access_file
 from tests.apply.server.a2a_calls import BINDINGS, HTTP, message
 from tests.apply.server.auth.company import AGENT, ARGUMENTS, Company, open_company, rule
 from tests.polling import wait_until
 
+CREATORS = rule("*", subjects=["rep", "lead", "oidc:ann", "oidc:oidc:x"])
 RULES = (
-    rule("*", subjects=["rep", "lead", "oidc:ann", "oidc:oidc:x"]),
+    CREATORS,
     rule("* all-creators", subjects=["operator"]),
     rule("approve", groups=["leads", "oidc:leads"]),
     rule("* approve", subjects=["portal", "bot"], endUsers=["*"]),
@@ -34,7 +38,7 @@ def _policy(company: Company) -> Iterator[None]:
     company.set_policy(*RULES, requireApprover=REQUIRED)
     company.ran.clear()
     yield
-    company.set_policy(*RULES)
+    company.set_policy(*RULES, requireApprover=REQUIRED)
     operator = company.client("operator")
     for instance in operator.list_instances(NAMESPACE, all_creators=True).agent_instances:
         operator.delete(NAMESPACE, instance.id)
@@ -193,19 +197,19 @@ def test_approver_does_not_learn_that_the_agent_is_working(company: Company) -> 
 
 
 def test_policy_without_a_requirement_leaves_the_call_to_its_creator(company: Company) -> None:
-    company.set_policy(*RULES)
+    company.set_policy(CREATORS)
     task = company.start("rep", "call refund")
-    assert not list_instances(company, "lead")
-    assert decide(company, "lead", task, choose(task, refund=True)) == "TASK_FINISHED"
+    assert decide(company, "lead", task, choose(task, refund=True)) == "NOT_ALLOWED"
     company.client("rep").send(NAMESPACE, task.context_id, choose(task, refund=True))
     assert company.ran == ["refund"]
 
 
 def test_requirement_covers_a_waiting_task_and_outlasts_the_approvers_rule(company: Company) -> None:
-    company.set_policy(*RULES)
+    company.set_policy(CREATORS)
     task = company.start("rep", "call refund")
-    company.set_policy(rule("*", subjects=["rep"]), requireApprover=REQUIRED)
-    assert "PERMISSION_DENIED" in company.cli("rep", "send", task.context_id, "approve").err
+    company.set_policy(CREATORS, requireApprover=REQUIRED)
+    answer = approval_text(pending_calls(task.status))
+    assert "PERMISSION_DENIED" in company.cli("rep", "send", task.context_id, answer).err
     assert not company.ran
 
 
@@ -219,7 +223,8 @@ def test_agents_limit_an_approver(company: Company, agent: str, outcome: str) ->
 
 def test_approver_of_another_namespace_reaches_nothing(company: Company) -> None:
     task = company.start("rep", "call refund")
-    company.set_policy(rule("approve", subjects=["lead"], namespaces=["other"]), requireApprover=REQUIRED)
+    requirements = [*REQUIRED, {"namespaces": ["other"]}]
+    company.set_policy(rule("approve", subjects=["lead"], namespaces=["other"]), requireApprover=requirements)
     client = company.client("lead")
     assert not client.list_approvals().approvals
     assert not client.list_approvals("other").approvals
@@ -259,7 +264,8 @@ def test_repeated_or_copied_decision_approves_no_later_call(company: Company) ->
         assert decide(company, "lead", later, approval, request_id="1") == "OK"
         assert decide(company, "lead", later, approval, request_id="2") == "INVALID_REQUEST"
         assert decide(company, "lead", later, choose(later, refund=True), request_id="1") == "REQUEST_ID_USED"
-        assert "PERMISSION_DENIED" in company.cli("rep", "send", instance, "approve").err
+        answer = approval_text(pending_calls(later.status))
+        assert "PERMISSION_DENIED" in company.cli("rep", "send", instance, answer).err
         assert client.get_task(NAMESPACE, instance, later.id).status.state == TASK_STATE_INPUT_REQUIRED
     assert company.ran == ["refund"]
 
@@ -301,8 +307,21 @@ def test_approved_turn_counts_against_its_creators_limit(tmp_path: Path) -> None
 def test_doctor_reports_a_requirement_that_protects_nothing(
     company: Company, namespace: str, outcomes: list[str]
 ) -> None:
-    company.set_policy(*RULES, requireApprover=[{"namespaces": [namespace]}])
+    company.set_policy(CREATORS, requireApprover=[{"namespaces": [namespace]}])
     assert [finding.outcome for finding in check_policy(company.settings, {NAMESPACE})] == outcomes
+
+
+@pytest.mark.parametrize("command", ["doctor", "serve"])
+def test_approver_for_all_namespaces_is_refused_with_the_edit(
+    company: Company, tmp_path: Path, command: str
+) -> None:
+    everywhere = rule("* all-creators approve", groups=["sre"], namespaces=["*"])
+    spec = {"rules": [everywhere], "requireApprover": REQUIRED}
+    policy = write_access_file(tmp_path / "policy", kind="AccessPolicy", spec=spec)
+    options = (f"--repo={company.settings.repo}", f"--state={tmp_path}", "--listen=127.0.0.1:0", "--echo")
+    done = run_command(command, *options, f"--policy={policy}")
+    assert done.status == (1 if command == "doctor" else 2)
+    assert f'`namespaces: ["{NAMESPACE}"]` and `verbs: [approve]`' in done.out + done.err
 
 
 def test_command_lists_calls_legibly_and_needs_their_ids(company: Company) -> None:

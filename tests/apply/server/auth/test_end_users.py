@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from pathlib import Path
+from typing import Any
+from uuid import UUID
 
 import pytest
 
@@ -79,6 +81,15 @@ def test_forgotten_header_is_named_as_the_cause(company: Company) -> None:
     assert END_USER_HEADER in str(refusal.value.hint)
 
 
+def test_mistyped_namespace_does_not_let_an_application_omit_its_user(company: Company) -> None:
+    company.set_policy(APPLICATIONS | {"namespaces": ["agent-taem"]}, rule("*", groups=["support"]))
+    assert company.start("rep").id
+    with pytest.raises(RequestError) as refusal:
+        company.start("portal")
+    assert refusal.value.reason == "NOT_ALLOWED"
+    assert END_USER_HEADER in str(refusal.value.hint)
+
+
 @pytest.mark.parametrize("command", ["list", "revisions", "approvals"])
 def test_forgotten_header_does_not_give_an_empty_list(company: Company, command: str) -> None:
     company.set_policy(APPLICATIONS)
@@ -88,7 +99,7 @@ def test_forgotten_header_does_not_give_an_empty_list(company: Company, command:
 
 @pytest.mark.parametrize("command", ["list", "revisions", "approvals"])
 def test_header_that_no_rule_accepts_does_not_give_an_empty_list(company: Company, command: str) -> None:
-    company.set_policy(rule("* approve", subjects=["rep"]))
+    company.set_policy(rule("* approve", subjects=["rep"]), requireApprover=[{"namespaces": [NAMESPACE]}])
     refused = company.cli("rep+maria", command)
     assert refused.status == 1
     assert "`endUsers`" in refused.err
@@ -114,6 +125,14 @@ def test_invalid_header_is_refused_and_audited(company: Company, names: list[byt
 @pytest.mark.parametrize("name", ["", "a b", "a\r\nauthorization: x", "maria\n", "José", "x" * 257])
 def test_client_sends_no_invalid_name(company: Company, name: str) -> None:
     with pytest.raises(ConfigError):
+        Client(company.server.address, end_user=name)
+
+
+@pytest.mark.parametrize(
+    "name", [10023, 0, UUID(int=1), b"maria", object()], ids=lambda name: type(name).__name__
+)
+def test_client_does_not_turn_another_type_into_a_name(company: Company, name: Any) -> None:
+    with pytest.raises(ConfigError, match=type(name).__name__):
         Client(company.server.address, end_user=name)
 
 
@@ -187,6 +206,7 @@ def test_doctor_reports_an_application_that_may_omit_the_header(
 
 
 def test_doctor_reports_a_mistyped_namespace_that_lets_users_be_pooled(company: Company) -> None:
-    company.set_policy(APPLICATIONS | {"namespaces": ["agent-taem"]}, rule("*", groups=["support"]))
+    mistyped = rule("*", groups=["support"], endUsers=["*"], namespaces=["agent-taem"])
+    company.set_policy(mistyped, rule("*", groups=["support"]))
     (finding,) = check_policy(company.settings, {NAMESPACE})
     assert (finding.outcome, "`agent-taem`" in finding.message) == ("failed", True)

@@ -310,6 +310,7 @@ def test_rule_with_agents_limits_only_what_starts_describes_or_talks_to_one(
 
 _END_USER = "maria"
 _APPLICATIONS = {"subjects": [OWNER, OTHER], "endUsers": ["*"], "verbs": ["*"]}
+_REQUIREMENT = [{"namespaces": [NAMESPACE]}]
 
 
 @pytest.fixture(scope="module")
@@ -354,14 +355,14 @@ def test_forgotten_unexpected_or_invalid_end_user_is_refused(end_users_scene: Sc
         (server.users[OTHER].acting_for(_END_USER), "NOT_ALLOWED"),
         (server.owner.acting_for(""), "INVALID_REQUEST"),
     ]
-    with server.use_policy(application, {"subjects": ["*"], "verbs": ["*", "approve"]}):
+    everyone = {"subjects": ["*"], "verbs": ["*", "approve"]}
+    with server.use_policy(application, everyone, requireApprover=_REQUIREMENT):
         for route in list_routes(scene.methods[name]):
             for client, outcome in attempts:
                 assert scene.try_in_vain(client, route, scene.shared).outcome == outcome, route
 
 
 _APPROVERS = {"subjects": [OWNER, OTHER], "verbs": ["*", "approve"]}
-_REQUIREMENT = [{"namespaces": [NAMESPACE]}]
 
 
 @pytest.fixture(scope="module")

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from pathlib import Path
 
 import pytest
@@ -94,7 +95,8 @@ APPLICATIONS = """\
         (Caller("portal", end_user="maria"), "get", "shop", False),
         (Caller("portal", ("support",)), "get", "billing", False),
         (Caller("portal", ("support",)), "create", "billing", False),
-        (Caller("portal"), "get", "shop", True),
+        (Caller("portal"), "get", "shop", False),
+        (Caller("kiosk", ("apps",)), "get", "shop", True),
         (Caller("kiosk", ("apps",)), "get", "billing", False),
         (Caller("*", ("apps",)), "get", "billing", False),
         (Caller("bot"), "list", "billing", True),
@@ -151,23 +153,22 @@ def test_default_policy_denies_only_the_verbs_for_the_instances_of_others(verb: 
         ("- {namespaces: [b], verbs: [get]}", 5),
         ("- {subjects: [a], verbs: [get]}", 5),
         ("- {subjects: [a], namespaces: [b]}", 5),
-        ("- {subjects: [a], namespaces: [], verbs: [get]}", 5),
         ("- {subjects: [a], namespaces: [b], verbs: [suspend]}", 5),
         ("- {subjects: [a], namespaces: [pay-*], verbs: [get]}", 5),
         ("- {subjects: a, namespaces: [b], verbs: [get]}", 5),
         ("- {subjects: [7], namespaces: [b], verbs: [get], 7: x}", 5),
         ("- sre", 5),
         ("  a: b", 4),
-        ("- {subjects: [a], namespaces: [b], verbs: []}", 5),
         ("- {groups: [' a'], namespaces: [b], verbs: [get]}", 5),
-        ("- {subjects: [a], namespaces: [b], verbs: [get], agents: []}", 5),
-        ("- {subjects: [a], namespaces: [b], verbs: [get], agents: null}", 5),
         ("- {subjects: [a], namespaces: [b], verbs: [get], agents: [help*]}", 5),
         ("- {subjects: [a], namespaces: [b], verbs: [all-creators], agents: [c]}", 5),
-        ("- {subjects: [a], namespaces: [b], verbs: [get], endUsers: []}", 5),
-        ("- {subjects: [a], namespaces: [b], verbs: [get], endUsers: null}", 5),
         ("- {subjects: [a], namespaces: [b], verbs: [get], endUsers: [a b]}", 5),
+        ("- verbs: [*]", 5),
+        ("- verbs: [get]\n  groups: [a]\n    namespaces: [b]", 7),
+        ("  []\n  rules: []", 6),
+        ("- verbs: [get]\n\tgroups: [a]", 6),
         ("  []\n  requireApprover:", 6),
+        ("  []\n  requireApprover:\n  - namespaces:", 7),
         ("  []\n  requireApprover: [{namespaces: []}]", 6),
         ("  []\n  requireApprover: [{namespaces: [a], exceptTool: [b]}]", 6),
         ("  []\n  requireApprover: [{namespaces: [a], exceptTools: ['*']}]", 6),
@@ -180,10 +181,81 @@ def test_invalid_policy_reports_line(rule: str, line: int, snapshot: SnapshotAss
     assert str(caught.value) == snapshot
 
 
+def write_approvers(namespaces: str, verbs: str, required: str) -> bytes:
+    text = f"{HEAD}  - groups: [sre]\n    namespaces: [{namespaces}]\n    verbs: [{verbs}]\n"
+    if required:
+        text += f"  requireApprover:\n  - namespaces: [{required}]\n"
+    return text.encode()
+
+
+@pytest.mark.parametrize(
+    ("namespaces", "verbs", "required"),
+    [
+        ("billing", "approve", "biling"),
+        ("billing", "get, approve", ""),
+        ("billing, shop", "approve", "shop, other"),
+        ("'*'", "'*', all-creators, approve", "agent-team"),
+    ],
+)
+def test_approve_is_refused_where_no_approver_is_required(
+    namespaces: str, verbs: str, required: str, snapshot: SnapshotAssertion
+) -> None:
+    with pytest.raises(InvalidFileError) as caught:
+        parse_policy("policy.yaml", write_approvers(namespaces, verbs, required))
+    (problem,) = caught.value.problems
+    assert problem.line == 6
+    assert str(problem) == snapshot
+
+    (entry,) = re.findall(r"add `\{namespaces: \[(.*?)\]\}`", problem.hint)
+    edited = write_approvers(namespaces, verbs, f"{entry}, {required}")
+    assert parse_policy("policy.yaml", edited).needs_approver("billing", "refund")
+
+
+@pytest.mark.parametrize(
+    ("namespaces", "verbs", "required"),
+    [
+        ("billing", "approve", "billing, shop"),
+        ("billing", "approve", "'*'"),
+        ("'*'", "approve", "'*'"),
+        ("'*'", "'*'", "billing"),
+        ("", "approve", "billing"),
+    ],
+)
+def test_requirement_may_reach_further_than_its_approvers(namespaces: str, verbs: str, required: str) -> None:
+    policy = parse_policy("policy.yaml", write_approvers(namespaces, verbs, required))
+    assert policy.needs_approver("billing", "refund")
+
+
+def test_each_rule_that_approves_too_much_is_reported() -> None:
+    rules = ""
+    for namespace in "billing", "shop", "lab", "ops":
+        rules += f"  - {{groups: [sre], namespaces: [{namespace}], verbs: [approve]}}\n"
+    requirements = "  requireApprover: [{namespaces: [billing]}, {namespaces: [lab]}]\n"
+    with pytest.raises(InvalidFileError) as caught:
+        parse_policy("policy.yaml", (HEAD + rules + requirements).encode())
+    assert [problem.line for problem in caught.value.problems] == [6, 8]
+
+
+@pytest.mark.parametrize("empty", ["[]", "null"])
+@pytest.mark.parametrize("field", ["subjects", "namespaces", "verbs", "agents", "endUsers"])
+def test_rule_with_an_emptied_list_grants_nothing(field: str, empty: str) -> None:
+    fields = {"subjects": "[alice]", "namespaces": "[billing]", "verbs": "['*', all-creators]", field: empty}
+    rule = ", ".join(f"{name}: {value}" for name, value in fields.items())
+    policy = parse_policy("policy.yaml", f"{HEAD}  - {{{rule}}}\n".encode())
+    for caller in ALICE, Caller("alice", end_user="maria"):
+        assert not any(policy.allows(caller, verb, "billing") for verb in Verb)
+
+
+def test_emptied_end_users_still_demand_the_header() -> None:
+    emptied = APPLICATIONS.replace('endUsers: ["*"]', "endUsers: []")
+    policy = parse_policy("policy.yaml", (HEAD + emptied).encode())
+    assert not policy.allows(Caller("portal", ("support",)), Verb.GET, "billing")
+
+
 def test_reports_all_errors_at_once() -> None:
     with pytest.raises(InvalidFileError) as caught:
         parse_policy("policy.yaml", b"apiVersion: v1\nkind: Policy\nspec:\n  rule: []\n")
-    assert [problem.line for problem in caught.value.problems] == [1, 2, 3, 4]
+    assert [problem.line for problem in caught.value.problems] == [1, 2, 4]
 
 
 def test_reports_the_first_twenty_errors() -> None:
