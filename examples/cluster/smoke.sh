@@ -30,16 +30,21 @@ list_unfinished() {
     grep -oE '[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}' || true
 }
 
+# Delete the instance whose ID is the first argument, unless it was there before this script started.
+delete_instance() {
+  case $earlier in *"$1"*) return 0 ;; esac
+  # The first request may only interrupt an operation that is stuck.
+  kagent-apply delete "$@" >/dev/null || { sleep 10; kagent-apply delete "$@" >/dev/null; } || left="$left $1"
+}
+
 clean_up() {
   left='' unfinished=''
   # A creation that fails or times out prints no ID, and the server may keep trying it.
   case $step in create | fork) unfinished=$(list_unfinished "$@") ;; esac
-  for id in $unfinished $fork $instance; do
-    case $earlier in *"$id"*) continue ;; esac
-    # The first request may only interrupt an operation that is stuck.
-    kagent-apply delete "$id" "$@" >/dev/null || { sleep 10; kagent-apply delete "$id" "$@" >/dev/null; } || left="$left $id"
-  done
+  for id in $unfinished $fork; do delete_instance "$id" "$@"; done
+  # The checkpoint goes before its instance, whose deletion would otherwise warn that it remains.
   [ -z "$checkpoint" ] || kagent-apply checkpoint delete "$checkpoint" "$@" >/dev/null || left="$left $checkpoint"
+  [ -z "$instance" ] || delete_instance "$instance" "$@"
   [ -z "$left" ] || { echo "error: could not delete$left" >&2; return 1; }
 }
 
