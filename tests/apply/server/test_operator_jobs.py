@@ -113,7 +113,7 @@ def test_recipe_erases_one_caller(team: Team) -> None:
     _, checkpoint, _ = _converse(team.ann, "gooseberry")
     team.ann.fork(NAMESPACE, checkpoint)
     _converse(team.bob, "rhubarb")
-    team.run_recipe("Erase one caller's conversations", CALLER="caller-1")
+    team.run_recipe("Erase one caller's conversations", CALLER="caller-1", END_USER="")
     assert (len(team.pool.control.actors), len(team.pool.control.tags)) == (1, 1)
     team.pool.stop_replicas()
     with closing(sqlite3.connect(team.pool.directory / "store")) as database:
