@@ -184,6 +184,7 @@ def test_excluding_a_file_does_not_hide_its_slip_in_a_build(project: Project) ->
     kustomization = project.root / "agents/kustomization.yaml"
     kustomization.write_text(json.dumps({"resources": [*files, "new.yaml"]}))
     project.add("kagent.io/v1alpha2", "AgentTemplate", "new", spec=TEMPLATE)
+    project.edit(CONFIG, "spec.entrypoints", [{"kustomize": "agents"}])
     project.edit(CONFIG, "spec.sources", ["!agents/new.yaml"])
     assert "kustomizations" in project.refuse()["hint"]
     kustomization.write_text(json.dumps({"resources": files}))

@@ -20,7 +20,9 @@ from kagent_render.sources.builds.planning.scope import ProjectScope
 
 def format_entry(scope: ProjectScope, build: Candidate) -> str:
     """Return the item of `spec.entrypoints` that names a build, such as `{kustomize: "overlays/prod"}`."""
-    return f"{{{build.kind}: {_quote(scope.graph.entry_path(build))}}}"
+    # Without a namespace, the new entry would be the only one that may define another team's objects.
+    confinement = ", namespace: NAMESPACE" if scope.has_teams else ""
+    return f"{{{build.kind}: {_quote(scope.graph.entry_path(build))}{confinement}}}"
 
 
 def advise_exclusion(scope: ProjectScope, build: Candidate) -> str:

@@ -11,6 +11,7 @@ import pytest
 import yaml
 
 from tests.git_repositories import commit_all, commit_files, git
+from tests.proposals import paste_entrypoints
 from tests.render.agentplugin.platform import (
     DIRECTORY,
     KEEPER,
@@ -161,6 +162,7 @@ def test_kustomization_moves_from_the_sources_to_the_output(root: Path) -> None:
     for name in ("agent.yaml", "stockout.yaml"):
         (root / name).rename(root / "apps" / name)
     (root / "apps/kustomization.yaml").write_text("namespace: ops\nresources: [agent.yaml, stockout.yaml]\n")
+    assert paste_entrypoints(root)
     assert check(root).status == 0
     edit(root / "apps/kustomization.yaml", "stockout.yaml", "../rendered/ops")
     assert check(root).status == 0

@@ -13,7 +13,6 @@ from tests.render.repository import (
     AGENTS,
     OVERLAY,
     Repository,
-    application,
     config,
     flux,
     overlay,

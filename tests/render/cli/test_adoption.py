@@ -10,6 +10,7 @@ import yaml
 from syrupy.assertion import SnapshotAssertion
 
 from tests.git_repositories import git
+from tests.proposals import paste_entrypoints
 from tests.render.compiler.targets.shop import write_shop
 from tests.render.team import edit, lock_spec
 from tests.running import run, tree
@@ -73,7 +74,8 @@ def test_flux_kustomization_of_an_oci_artifact_is_not_searched_for_variables(roo
         "apps/agents.yaml": (root / "agents.yaml").read_text(),
         "agents.yaml": "",
     }
-    assert _findings(write(root, files)) == []
+    assert paste_entrypoints(write(root, files))
+    assert _findings(root) == []
 
 
 def test_templates_of_a_chart_with_generated_metadata_are_skipped(root: Path) -> None:

@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 import yaml
 
+from tests.proposals import run_with_entrypoints
 from tests.render.agentplugin.platform import KEEPER, PLATFORM_AGENT, plugin
 from tests.render.repository import AGENTS, OVERLAY, Repository, config, overlay
 from tests.render.team import HARNESS, INPUTS, MEMBER, edit
@@ -68,7 +69,7 @@ def test_overlay_selects_the_agents_of_its_base_too(teams: Path) -> None:
         (teams / name / "kustomization.yaml").write_text(
             f"namespace: {name}\nresources: [../second, extra.yaml]"
         )
-    assert run("render", cwd=teams).status == 0
+    assert run_with_entrypoints("render", cwd=teams).status == 0
     expected = run("generate", "rendered/prod", cwd=teams).out
     assert "clerk" in expected
     assert run("generate", "prod", cwd=teams).out == expected

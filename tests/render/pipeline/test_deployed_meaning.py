@@ -33,6 +33,7 @@ def list_problems(shop: Shop) -> list[tuple[str, str]]:
 
 def kustomize(shop: Shop, *extra: str, **settings: Any) -> None:
     find_program("kustomize")
+    shop.config["entrypoints"] = [{"kustomize": "."}]
     resources = [*(f"{name}.yaml" for name in shop.objects), *extra]
     (shop.root / "kustomization.yaml").write_text(yaml.safe_dump({"resources": resources, **settings}))
 

@@ -26,6 +26,15 @@ SECOND, CASHIER = "agents/team/cashier.yaml", CLERK.replace("clerk", "cashier")
 LIST = "agents/kustomization.yaml"
 
 
+def keep_only_clerk(project: Project) -> None:
+    """Switch the other agents off, and confirm that by deleting their output."""
+    project.write({LIST: {"resources": ["clerk.yaml"]}})
+    for directory in project.path.glob("agents/rendered/*/*/*/"):
+        if directory.name != "clerk":
+            shutil.rmtree(directory)
+    project.render()
+
+
 def test_deleting_a_project_fails(project: Project) -> None:
     shutil.rmtree(project.path / "agents")
     assert project.places() == [("unreviewed", CONFIG)]
@@ -104,8 +113,7 @@ def test_unlisted_agent_is_removed_unless_a_deployer_applies_it(tmp_path: Path, 
     files = {CONFIG: settings, SECOND: CASHIER, LIST: {"resources": ["clerk.yaml", "team/cashier.yaml"]}}
     project = Project.create(tmp_path, "kagent/v0", files)
     project.merge({"sync.yaml": flux("agents/team" if is_deployed else "blog")})
-    project.write({LIST: {"resources": ["clerk.yaml"]}})
-    project.render()
+    keep_only_clerk(project)
     assert project.places() == [("unreviewed", SECOND)] * is_deployed
 
 
@@ -151,10 +159,15 @@ def test_unread_submodule_counts_if_manifests_are_applied(tmp_path: Path, target
 @pytest.mark.parametrize("is_deployed", [False, True])
 def test_built_agent_cannot_take_its_model_from_an_example(tmp_path: Path, is_deployed: bool) -> None:
     example = "agents/docs/model.yaml"
-    files = {LIST: {"resources": ["clerk.yaml"]}, example: MODEL.replace("name: model", "name: other")}
+    files = {
+        MANIFESTS: "",
+        "agents/app/clerk.yaml": OLD_AGENTS,
+        "agents/app/kustomization.yaml": {"resources": ["clerk.yaml"]},
+        example: MODEL.replace("name: model", "name: other"),
+    }
     project = Project.create(tmp_path, "kagent/v0", files)
     project.merge({"sync.yaml": flux("agents/docs")} if is_deployed else {})
-    project.replace(MANIFESTS, "modelConfig: model", "modelConfig: other")
+    project.replace("agents/app/clerk.yaml", "modelConfig: model", "modelConfig: other")
     project.render()
     assert project.places() == ([] if is_deployed else [("unreviewed", example)])
     project.merge({})
@@ -184,7 +197,7 @@ def test_namesake_in_an_unlisted_kustomization_does_not_fail_a_locked_agent(tmp_
     }
     project = Project.create(tmp_path, "kagent/v0", files)
     project.replace(MANIFESTS, "Help.", "Assist.")
-    assert ("AgentNotCompiled", "agents/staging/clerk.yaml") in project.findings("warning")
+    assert ("AgentNotCompiled", "agents/staging/kustomization.yaml") in project.findings("warning")
     assert project.risks() == []
 
 
@@ -249,8 +262,7 @@ def test_unlisted_agent_may_still_be_deployed_by_an_application_set(tmp_path: Pa
     project = Project.create(tmp_path, "kagent/v0", files)
     spec = {"template": {"spec": {"source": {"path": "agents/{{team}}"}}}}
     project.merge({"set.yaml": manifest("ApplicationSet", "teams", "argoproj.io/v1alpha1", spec=spec)})
-    project.write({LIST: {"resources": ["clerk.yaml"]}})
-    project.render()
+    keep_only_clerk(project)
     assert project.places() == [("unreviewed", SECOND)]
 
 
@@ -274,8 +286,7 @@ def test_unlisted_agent_is_removed_if_it_only_lies_near_what_is_deployed(tmp_pat
         "set.yaml": manifest("ApplicationSet", "teams", "argoproj.io/v1alpha1", spec=spec),
     }
     project = Project.create(tmp_path, "kagent/v0", files)
-    project.write({LIST: {"resources": ["clerk.yaml"]}})
-    project.render()
+    keep_only_clerk(project)
     assert project.places() == []
 
 

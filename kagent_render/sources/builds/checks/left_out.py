@@ -73,8 +73,10 @@ class LeftOutSearch:
 
         explained = set(self._built)
         for build in unlisted:
-            explained |= scope.graph.list_inputs(build)
-            if new_teams.keys().isdisjoint(parent_paths(build.path)):
+            inputs = scope.graph.list_inputs(build)
+            explained |= inputs
+            # A new team's warning also covers the builds that include its files.
+            if all(new_teams.keys().isdisjoint(parent_paths(path)) for path in inputs):
                 self._found.append(self._describe_build(build))
         for path in sorted(files):
             if path not in explained and self._needs_build(path):
@@ -148,7 +150,7 @@ class LeftOutSearch:
         if owner.path not in self._built and owner not in self._builds:
             hint += f"; {advise_exclusion(self._scope, owner)}"
         else:
-            hint += ", or move it out of that build's directory"
+            hint += ", or if something else deploys it, move it out of that build's directory"
         return self._describe(path, [path], hint, owner=owner)
 
     def _describe(

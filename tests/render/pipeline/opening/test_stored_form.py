@@ -117,6 +117,9 @@ def test_encrypted_file_stops_only_an_agent_that_needs_it(
 ) -> None:
     repo = _create(tmp_path)
     git(tmp_path, "remote", "add", "origin", "https://git.example/a")
+    if "kustomization.yaml" in files:
+        repo.configure(entrypoints=[{"kustomize": "."}])
+        repo.commit()
     repo.write({".gitattributes": "private.* filter=git-crypt\n", **files})
     if is_staged:
         repo.commit()
