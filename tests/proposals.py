@@ -11,6 +11,7 @@ import yaml
 from tests.running import Run, run
 
 _REFUSAL = "must list those builds"
+"""Tells this error from the one about an unlisted overlay, which has the same reason."""
 
 
 def run_with_entrypoints(*args: str, cwd: Path, **options: Any) -> Run:

@@ -56,7 +56,7 @@ def ask_for_entrypoints(scope: ProjectScope, roots: Sequence[Candidate]) -> Diag
         else:
             hint += f", and `{patterns}` to `spec.sources`"
     return scope.config.document.diagnostic(
-        Reason.CONFIG_INVALID,
+        Reason.ENTRY_POINT_MISSING,
         ("spec",),
         "the project's kagent objects come from builds, so it must list those builds in `spec.entrypoints`",
         hint=f"{hint}; leave out any build that you do not deploy",

@@ -76,7 +76,7 @@ def test_decoy_cannot_hide_a_change_to_the_deployed_overlay(repo: Repository) ->
     decoy = flux("./prod", patches=[patch("apiKeySecret", "openai")])
     before = tree(repo.path / "prod/rendered")
     repo.write({OVERLAY: overlay(namespace="prod", patches=NEW_SECRET), "prod/decoy.yaml": decoy})
-    assert repo.findings() == [("BuildUnsupported", "prod/decoy.yaml")]
+    assert repo.findings() == [("EntryPointMissing", "prod/decoy.yaml")]
     # If the author lists the decoy, the locks do not change, but the gate stops the pull request.
     listed = config(target="kagent/v1", entrypoints=[{"flux": "decoy.yaml"}])
     assert is_risky(repo, {"prod/kagent-render.yaml": listed})

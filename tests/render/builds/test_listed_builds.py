@@ -84,7 +84,7 @@ def read_settings(repo: Repository) -> Files:
 def test_project_is_refused_with_the_lines_to_paste(repo: Repository, files: Files, expected: Files) -> None:
     repo.write(files)
     result = run("render", "--offline", "--keep-going", "-o", "json", cwd=repo.path)
-    assert [(error["reason"], error["field"]) for error in result.errors] == [("ConfigInvalid", "spec")]
+    assert [(error["reason"], error["field"]) for error in result.errors] == [("EntryPointMissing", "spec")]
     assert not (repo.path / "rendered").exists()
 
     assert paste_entrypoints(repo.path)
@@ -123,8 +123,8 @@ def test_commit_without_a_list_is_a_base_but_no_head(repo: Repository, target: s
     repo.render()
     repo.forget_entrypoints()
     repo.commit()
-    assert run("diff", "--offline", "--fail-on", "risk", cwd=repo.path).status != 0
-    assert run("generate", cwd=repo.path).status != 0
+    assert run("diff", "--offline", "--fail-on", "risk", cwd=repo.path).status == 1
+    assert run("generate", cwd=repo.path).status == 1
 
     review = repo.run("diff")
     assert (review.json["agents"], review.errors) == ([], [])
@@ -146,7 +146,8 @@ def test_unlisted_build_must_not_change_a_listed_one(repo: Repository, files: Fi
     repo.render()
     before = tree(repo.path / "rendered")
     repo.write({**files, "base/agents.yaml": AGENTS.replace("Help.", "Smile.")})
-    assert repo.findings() == [("BuildUnsupported", path)]
+    reason = "BuildUnsupported" if REMOTE in str(files) else "EntryPointMissing"
+    assert repo.findings() == [(reason, path)]
     assert repo.run("render", "--keep-going").status == 1
     assert tree(repo.path / "rendered") == before
 

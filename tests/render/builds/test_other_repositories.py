@@ -31,7 +31,7 @@ def test_unlisted_application_can_be_excluded(repo: Repository, url: str) -> Non
     repo.render()
     repo.write({"app.yaml": application(".", repoURL=url)})
     (error,) = repo.run("check").errors
-    assert (error["reason"], error["source"]["path"]) == ("BuildUnsupported", "app.yaml")
+    assert (error["reason"], error["source"]["path"]) == ("EntryPointMissing", "app.yaml")
     assert '`"!app.yaml"`' in error["hint"]
     repo.write({"kagent-render.yaml": config(entrypoints=[{"kustomize": "."}], sources=["!app.yaml"])})
     assert repo.run("check").status == 0

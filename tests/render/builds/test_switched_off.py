@@ -310,7 +310,7 @@ def test_removal_is_shown_with_an_output_branch(bare: Repository) -> None:
     bare.write(OFF)
     bare.forget_entrypoints()
     bare.commit()
-    assert run("commit", "--offline", cwd=bare.path).status == 2
+    assert run("commit", "--offline", cwd=bare.path).status == 1
 
     (error,) = bare.run("check").errors
     assert "delete" not in error["hint"]

@@ -72,7 +72,7 @@ def check_outer_build(
         hint = f"{cause.hint}; `{name}` includes an entry point, and may change its agents; {exclusion}"
         return Override(replace(cause, hint=hint), namespaces)
     error = build_diagnostic(
-        Reason.BUILD_UNSUPPORTED,
+        Reason.ENTRY_POINT_MISSING,
         graph.position(outer),
         f"`{name}` changes {changed[0].ref.kind} `{changed[0].ref.name}`, but is not in `spec.entrypoints`,"
         " so the locks would lack that change",
@@ -85,6 +85,9 @@ def check_outer_build(
 def _may_change(scope: ProjectScope, outer: Candidate, inner: Iterable[Candidate]) -> bool:
     """Return False if `outer` reaches the `inner` builds through kustomizations that only list resources."""
     if outer.deployer or scope.graph.children(outer):
+        return True
+    # A mistake keeps it from deploying them at all. A remote base does not, although we cannot build it.
+    if any(error.reason is Reason.BUILD_FAILED for error in outer.plan.errors):
         return True
     own_files = outer.plan.inputs.difference(*(root.plan.inputs for root in inner))
     for path in filter(is_kustomization, own_files):
