@@ -73,7 +73,6 @@ def _report_removal(
     config: RenderConfig, left_out: LeftOut, lost: Mapping[AgentRef, Departure]
 ) -> Diagnostic:
     warning = left_out.warning
-    assert warning.source is not None
     # For a left-out Harness, it is the agents that leave.
     names = [f"`{found}`" if "AgentPlugin" in found.kinds else f"`{ref}`" for ref, found in lost.items()]
     removal = f"add `{format_accepted(warning, 'It is switched off.')}` to `spec.accept`"
@@ -85,7 +84,7 @@ def _report_removal(
         warning,
         severity=Severity.ERROR,
         message=f"{format_list(names, 3)} would be removed from the output, because no entry point includes"
-        f" `{sanitize_text(warning.source.path)}`",
+        f" `{sanitize_text(left_out.file)}`",
         hint=f"to confirm the removal, {removal}; otherwise, {warning.hint}",
     )
 

@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import re
 import shutil
+from pathlib import Path
 from typing import Any
 
 import pytest
 import yaml
 
 from tests.git_repositories import git
+from tests.render.agentplugin.platform import AGENT_FILES
 from tests.render.repository import OVERLAY, PLATFORM, Repository, agent, application, config, flux
 from tests.running import run, tree
 from tests.teams_example import LAYOUTS, copy_example
@@ -172,6 +174,28 @@ def test_left_out_file_does_not_keep_another_agent_from_being_deleted(bare: Repo
     bare.write({**OFF, "agents/c.yaml": None})
     bare.render()
     assert list_agents(bare) == ["clerk"]
+
+
+def test_accepted_warning_about_another_overlay_confirms_nothing(bare: Repository) -> None:
+    both = {"resources": ["../base/clerk", "../base/b"]}
+    accepted = {"reason": "AgentNotCompiled", "file": "test/kustomization.yaml", "why": "Not deployed."}
+    files = BASES | {OVERLAY: both, "test/kustomization.yaml": both}
+    start(bare, files, entrypoints=[{"kustomize": "prod"}], accept=[accepted])
+    bare.write({OVERLAY: "resources:\n- ../base/clerk\n# - ../base/b\n"})
+    assert bare.findings() == [("AgentNotCompiled", "base/b/all.yaml")]
+
+
+def test_plugin_leaves_only_after_a_confirmation(platform: Path) -> None:
+    repo = Repository(platform)
+    files = [name for name in AGENT_FILES if name != "kagent-render.yaml"]
+    repo.write({"kustomization.yaml": {"resources": files}})
+    before = repo.render()
+    repo.write({"kustomization.yaml": {"resources": [name for name in files if name != "stockout.yaml"]}})
+    (error,) = repo.run("render", "--keep-going").errors
+    assert (error["reason"], "delete" in error["hint"]) == ("AgentNotCompiled", False)
+    assert b"".join(tree(platform / "rendered").values()).decode() == before
+    accept(repo, error["hint"])
+    assert repo.render() != before
 
 
 def test_removing_an_entry_does_not_bring_its_agent_back_as_a_plain_manifest(bare: Repository) -> None:

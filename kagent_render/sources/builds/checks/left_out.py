@@ -84,21 +84,25 @@ class LeftOutSearch:
         return [left_out.warning for left_out in self._found]
 
     def search(self) -> list[LeftOut]:
-        """Return what `warn` has found, and the left-out files that are not among the project's sources.
+        """Return what `warn` has found, and the other files that the entry points leave out.
 
         This reads every manifest in the directories of the builds, which is slow in a large repository.
         """
         scope = self._scope
-        found = list(self._found)
-        known = {path for left_out in found for path in left_out.paths}
-        for path in sorted(self._list_nearby_files()):
-            if path in self._built or path in scope.files or scope.checkout.to_project(path) in known:
-                continue
+        nearby = self._list_nearby_files()
+        covered: set[str] = set()
+        for left_out in self._found:
+            # Another environment's overlay may include the same base. Its warning, which the user may have
+            # accepted long ago, must not stand for what our own builds have dropped.
+            if scope.checkout.to_repository(left_out.file) in nearby:
+                covered.update(map(scope.checkout.to_repository, left_out.paths))
+        found = []
+        for path in sorted(nearby.difference(self._built, covered)):
             if scope.is_deselected(path) or scope.catalog.is_excluded(path):
                 continue
             if scope.checkout.find_chart(path) is None and self._needs_build(path):
                 found.append(self._describe_file(path))
-        return found
+        return [*found, *self._found]
 
     def _list_nearby_files(self) -> set[str]:
         """Return the manifests that the builds own, and those that a comment in one of the builds names."""
@@ -116,7 +120,7 @@ class LeftOutSearch:
         for path in filter(is_kustomization, files.difference(self._built)):
             for build in self._scope.graph.candidates(path):
                 files |= build.plan.resources
-        return {path for path in files if path.endswith(MANIFEST_SUFFIXES)}
+        return {path for path in files if path.endswith(MANIFEST_SUFFIXES) or is_kustomization(path)}
 
     def _needs_build(self, path: str) -> bool:
         """Return whether a file has an object that could affect a lock, and that a cluster has to get."""
@@ -175,6 +179,7 @@ class LeftOutSearch:
             else:
                 others.append(path)
         return LeftOut(
+            file=scope.checkout.to_project(file),
             warning=warning,
             paths=frozenset(map(scope.checkout.to_project, paths)),
             documents=tuple(documents),
