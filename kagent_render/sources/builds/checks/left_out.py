@@ -151,6 +151,8 @@ class LeftOutSearch:
         if owner is None:
             return self._describe(path, [path], "include it in a build that `spec.entrypoints` lists")
         hint = f"include it in `{self._name(owner.path)}`"
+        if owner.deployer:
+            hint = f"change the filter that hides it from `{sanitize_text(self._scope.graph.label(owner))}`"
         if owner.path not in self._built and owner not in self._builds:
             hint += f"; {advise_exclusion(self._scope, owner)}"
         else:

@@ -77,7 +77,7 @@ def check_outer_build(
         f"`{name}` changes {changed[0].ref.kind} `{changed[0].ref.name}`, but is not in `spec.entrypoints`,"
         " so the locks would lack that change",
         f"list `{format_entry(scope, outer)}` in `spec.entrypoints` in place of the entries that it includes,"
-        f" or beside them if they are also deployed by themselves; {exclusion}",
+        f" or beside them if it deploys a copy to another namespace; {exclusion}",
     )
     return Override(error, namespaces)
 
