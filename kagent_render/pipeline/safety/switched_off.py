@@ -50,7 +50,7 @@ def find_switched_off(
     for left_out in sources.search_left_out():
         lost = {}
         for ref, parts in departures.items():
-            possible = select_possible(parts, left_out.owner, sources) if left_out.owner else parts
+            possible = _select_in_reach(left_out, parts, sources)
             if matches := [departure for departure in possible if _may_define(left_out, departure)]:
                 lost[ref] = matches[0]
         found.agents.update(lost)
@@ -59,6 +59,19 @@ def find_switched_off(
             for ref in lost:
                 found.unconfirmed.setdefault(ref, error)
     return found
+
+
+def _select_in_reach(
+    left_out: LeftOut, departures: Sequence[Departure], sources: Sources
+) -> Sequence[Departure]:
+    """Return the departures in the namespaces to which a left-out file could have been deployed."""
+    if left_out.owner:
+        return select_possible(departures, left_out.owner, sources)
+    if left_out.namespace:
+        return [departure for departure in departures if departure.namespace == left_out.namespace]
+    # A team's agents come from its entry point, so another team's draft cannot hold them back.
+    confined = {entrypoint.confined_to for entrypoint in sources.entrypoints}
+    return [departure for departure in departures if departure.namespace not in confined]
 
 
 def _may_define(left_out: LeftOut, departure: Departure) -> bool:
@@ -80,10 +93,13 @@ def _report_removal(
     if not config.output_branch and not any("AgentPlugin" in found.kinds for found in lost.values()):
         directories = format_list((f"`{config.output}/{agent_directory(ref)}`" for ref in lost), 3)
         removal = f"delete {directories}, or {removal}"
+    subject = (
+        f"`{sanitize_text(left_out.owner)}` does not include" if left_out.owner else "no entry point includes"
+    )
     return replace(
         warning,
         severity=Severity.ERROR,
-        message=f"{format_list(names, 3)} would be removed from the output, because no entry point includes"
+        message=f"{format_list(names, 3)} would be removed from the output, because {subject}"
         f" `{sanitize_text(left_out.file)}`",
         hint=f"to confirm the removal, {removal}; otherwise, {warning.hint}",
     )
@@ -113,7 +129,10 @@ def check_confirmations(
         is_built = any(path in entrypoint.inputs for entrypoint in sources.entrypoints)
         is_read = is_built or any(document.path == path for document in sources.documents)
         # An agent of kagent 0.x gets the same warning on `ateapi/v1`, although its file is built.
-        if is_read and not any(map(entry.matches, diagnostics)):
+        if not is_read or any(map(entry.matches, diagnostics)):
+            continue
+        # One overlay may have switched off a base that another still builds.
+        if all(left_out.file != path for left_out in sources.search_left_out()):
             yield config.document.diagnostic(
                 Reason.INVALID_SPEC,
                 ("spec", "accept", index),

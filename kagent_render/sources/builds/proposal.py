@@ -13,6 +13,7 @@ from kagent_render.common.diagnostics.model import Diagnostic
 from kagent_render.common.diagnostics.printable import printable
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.formats.fields import get_field
+from kagent_render.manifests.config import config_path
 from kagent_render.manifests.globs import format_exclusion
 from kagent_render.sources.builds.planning.graph import Candidate
 from kagent_render.sources.builds.planning.scope import ProjectScope
@@ -33,7 +34,7 @@ def advise_exclusion(scope: ProjectScope, build: Candidate) -> str:
 
 def list_included_projects(scope: ProjectScope, roots: Iterable[Candidate]) -> list[str]:
     """Return the nested projects that discovery has left out of some builds, relative to the project."""
-    projects = set()
+    projects: set[str] = set()
     for root in roots:
         for build in scope.graph.descend(root):
             paths = [path for _, _, path in build.plan.references]
@@ -50,7 +51,7 @@ def ask_for_entrypoints(scope: ProjectScope, roots: Sequence[Candidate]) -> Diag
     hint = f"add `entrypoints: [{entries}]` to `spec`"
     # Otherwise the agents of those projects would get a second lock in this one.
     if projects := list_included_projects(scope, roots):
-        patterns = ", ".join(_quote(format_exclusion(project)) for project in projects)
+        patterns = ", ".join(_quote(format_exclusion(config_path(project))) for project in projects)
         if get_field(scope.config.document.value, "spec", "sources") is None:
             hint += f", and also `sources: [{patterns}]`"
         else:

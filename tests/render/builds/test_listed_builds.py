@@ -70,7 +70,7 @@ LAYOUTS: dict[str, tuple[Files, Files]] = {
             "other/a.yaml": AGENTS,
             "other/kagent-render.yaml": config(entrypoints=[{"kustomize": "."}]),
         },
-        {"entrypoints": [{"kustomize": "prod"}], "sources": ["!other"]},
+        {"entrypoints": [{"kustomize": "prod"}], "sources": ["!other/kagent-render.yaml"]},
     ),
 }
 
@@ -175,6 +175,14 @@ def test_other_unlisted_build_gets_a_warning_with_its_entry(repo: Repository) ->
     (entry,) = re.findall(r"`(- [^`]*)` to `spec.entrypoints`", warning["hint"])
     repo.configure(entrypoints=[{"kustomize": "prod"}, *yaml.safe_load(entry)])
     assert "atespace: trial" in repo.render("--strict")
+
+
+def test_parent_that_adds_a_copy_gets_a_warning(repo: Repository) -> None:
+    repo.render()
+    repo.write({"trial/kustomization.yaml": overlay(namespace="trial")})
+    repo.write({OVERLAY: overlay(resources=["../base", "../trial"])})
+    assert repo.findings() == []
+    assert repo.findings("warning") == [("AgentNotCompiled", OVERLAY)]
 
 
 def test_unlisted_overlay_stops_no_other_team(repo: Repository) -> None:

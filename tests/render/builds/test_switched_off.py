@@ -185,6 +185,41 @@ def test_accepted_warning_about_another_overlay_confirms_nothing(bare: Repositor
     assert bare.findings() == [("AgentNotCompiled", "base/b/all.yaml")]
 
 
+def test_one_overlay_can_switch_off_a_base_that_another_builds(bare: Repository) -> None:
+    both = ["../base/clerk", "../base/b"]
+    overlays = {
+        f"{name}/kustomization.yaml": {"namespace": name, "resources": both} for name in ("prod", "test")
+    }
+    start(bare, BASES | overlays)
+    bare.write({OVERLAY: "namespace: prod\nresources:\n- ../base/clerk\n# - ../base/b\n"})
+    (error,) = bare.run("render").errors
+    accept(bare, error["hint"])
+    bare.render("--strict")
+    assert list_agents(bare) == ["clerk", "clerk", "payer"]
+    bare.write(overlays)
+    assert bare.findings() == [("InvalidSpec", "kagent-render.yaml")]
+
+
+def test_namesake_in_an_unlisted_environment_holds_nothing_back(bare: Repository) -> None:
+    for name in ("prod", "test"):
+        settings = {"namespace": name, "resources": ["../base/clerk", "b.yaml"]}
+        bare.write({f"{name}/kustomization.yaml": settings, f"{name}/b.yaml": agent("guard")})
+    bare.write({"kagent-render.yaml": config(entrypoints=[{"kustomize": "prod"}]), **BASES})
+    bare.render()
+    bare.write({OVERLAY: {"namespace": "prod", "resources": ["../base/clerk"]}, "prod/b.yaml": None})
+    bare.render()
+    assert list_agents(bare) == ["clerk"]
+
+
+def test_draft_of_a_new_team_holds_nothing_back(bare: Repository) -> None:
+    repo = copy_example(bare.path.parent / "teams", LAYOUTS[0])
+    shutil.copytree(repo.path / "teams/support", repo.path / "teams/sales")
+    for file in (repo.path / "teams/support").rglob("*.yaml"):
+        file.write_text(file.read_text().replace("helpdesk", "concierge"))
+    assert repo.findings() == []
+    assert "helpdesk" not in list_agents(repo)
+
+
 def test_plugin_leaves_only_after_a_confirmation(platform: Path) -> None:
     repo = Repository(platform)
     files = [name for name in AGENT_FILES if name != "kagent-render.yaml"]
@@ -225,8 +260,9 @@ def test_excluded_kustomization_owns_nothing(bare: Repository) -> None:
             "app.yaml": application(".", plugin={"name": "kagent-render"}),
         },
         {"app.yaml": application(".", directory={"include": "app.yaml"})},
+        {"app.yaml": application(".", directory={"recurse": True, "include": "deploy/*"})},
     ],
-    ids=["generator", "output", "Flux", "plugin", "Argo CD without recursion"],
+    ids=["generator", "output", "Flux", "plugin", "Argo CD without recursion", "another repository"],
 )
 def test_build_owns_nothing_and_needs_no_list(bare: Repository, files: Files) -> None:
     bare.write({"kagent-render.yaml": config(), **FLAT, **files})

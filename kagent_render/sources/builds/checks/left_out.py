@@ -12,6 +12,7 @@ from __future__ import annotations
 import posixpath
 import re
 from collections.abc import Collection, Iterable, Iterator, Sequence
+from dataclasses import replace
 from functools import cached_property
 from typing import Final
 
@@ -80,7 +81,7 @@ class LeftOutSearch:
                 self._found.append(self._describe_build(build))
         for path in sorted(files):
             if path not in explained and self._needs_build(path):
-                self._found.append(self._describe_file(path))
+                self._found.append(self._describe_file(path, self._owners.find(path)))
         return [left_out.warning for left_out in self._found]
 
     def search(self) -> list[LeftOut]:
@@ -89,38 +90,52 @@ class LeftOutSearch:
         This reads every manifest in the directories of the builds, which is slow in a large repository.
         """
         scope = self._scope
-        nearby = self._list_nearby_files()
+        dropped = self._find_dropped_files()
         covered: set[str] = set()
         for left_out in self._found:
             # Another environment's overlay may include the same base. Its warning, which the user may have
             # accepted long ago, must not stand for what our own builds have dropped.
-            if scope.checkout.to_repository(left_out.file) in nearby:
+            if scope.checkout.to_repository(left_out.file) in dropped:
                 covered.update(map(scope.checkout.to_repository, left_out.paths))
         found = []
-        for path in sorted(nearby.difference(self._built, covered)):
+        for path in sorted(dropped.keys() - covered):
             if scope.is_deselected(path) or scope.catalog.is_excluded(path):
                 continue
             if scope.checkout.find_chart(path) is None and self._needs_build(path):
-                found.append(self._describe_file(path))
+                found.append(self._describe_file(path, dropped[path]))
         return [*found, *self._found]
 
-    def _list_nearby_files(self) -> set[str]:
-        """Return the manifests that the builds own, and those that a comment in one of the builds names."""
+    def _find_dropped_files(self) -> dict[str, Candidate]:
+        """Map each manifest or kustomization that one of the builds seems to have dropped to that build."""
         checkout = self._scope.checkout
-        files = set()
+        dropped: dict[str, Candidate] = {}
         for directory in {build.plan.directory for build in self._builds if build.plan.path}:
-            files.update(filter(self._owners.find, checkout.files(directory)))
-        # A base outside the project looks like any other directory once its line is commented out.
+            for path in checkout.files(directory):
+                if path not in self._built and (owner := self._owners.find(path)):
+                    dropped[path] = owner
+        # A base elsewhere may lie outside the project, or be built by another overlay. Only the line that
+        # was commented out shows that this build had it.
         for build in self._builds:
-            start = "" if build.deployer else build.plan.directory
-            for name in _COMMENTED_PATH.findall(checkout.peek(build.path).decode(errors="replace")):
-                if path := resolve_path(start, name):
-                    files.update([path] if checkout.exists(path) else checkout.files(path))
+            for path in self._list_commented_files(build):
+                dropped.setdefault(path, build)
         # An overlay that is left out takes its bases with it, wherever they lie.
-        for path in filter(is_kustomization, files.difference(self._built)):
-            for build in self._scope.graph.candidates(path):
-                files |= build.plan.resources
-        return {path for path in files if path.endswith(MANIFEST_SUFFIXES) or is_kustomization(path)}
+        for path in list(filter(is_kustomization, dropped)):
+            for overlay in self._scope.graph.candidates(path):
+                for resource in overlay.plan.resources - dropped[path].plan.inputs:
+                    dropped.setdefault(resource, dropped[path])
+        return {path: build for path, build in dropped.items() if _may_be_manifest(path)}
+
+    def _list_commented_files(self, build: Candidate) -> set[str]:
+        """Return the files that the comments in a build's file name, unless that file includes them too."""
+        checkout, graph = self._scope.checkout, self._scope.graph
+        start = "" if build.deployer else build.plan.directory
+        files: set[str] = set()
+        for name in _COMMENTED_PATH.findall(checkout.peek(build.path).decode(errors="replace")):
+            if path := resolve_path(start, name):
+                files.update([path] if checkout.exists(path) else checkout.files(path))
+        if not files:
+            return files
+        return files.difference(*map(graph.list_inputs, graph.candidates(build.path)))
 
     def _needs_build(self, path: str) -> bool:
         """Return whether a file has an object that could affect a lock, and that a cluster has to get."""
@@ -140,17 +155,26 @@ class LeftOutSearch:
         scope = self._scope
         inputs = scope.graph.list_inputs(build)
         entry = f"add `- {format_entry(scope, build)}` to `spec.entrypoints`"
-        if owner := self._owners.find(build.path, inputs):
+        if owner := self._owners.find_for_build(build):
             hint = f"include it in `{self._name(owner.path)}`, or if it is deployed by itself, {entry}"
         else:
             hint = f"{entry}, or include it in a listed build"
-        return self._describe(build.path, {build.path, *inputs}, hint, owner=owner)
+        left_out = self._describe(build.path, {build.path, *inputs}, hint, owner=owner)
+        # An overlay of one of our own bases is no dropped base, but another environment. If it sets a
+        # namespace, its agents are only there.
+        namespaces = [renaming.namespace for renaming in build.plan.renamings if renaming.namespace]
+        is_environment = owner is None and not inputs.isdisjoint(self._built)
+        if is_environment and namespaces and "${" not in namespaces[-1] and not scope.graph.children(build):
+            return replace(left_out, namespace=namespaces[-1])
+        return left_out
 
-    def _describe_file(self, path: str) -> LeftOut:
-        owner = self._owners.find(path)
+    def _describe_file(self, path: str, owner: Candidate | None) -> LeftOut:
         if owner is None:
             return self._describe(path, [path], "include it in a build that `spec.entrypoints` lists")
         hint = f"include it in `{self._name(owner.path)}`"
+        # A base elsewhere was dropped by commenting out its line, which is all that has to be undone.
+        if not is_within(path, owner.plan.directory):
+            return self._describe(path, [path], hint, owner=owner)
         if owner.deployer:
             hint = f"change the filter that hides it from `{sanitize_text(self._scope.graph.label(owner))}`"
         if owner.path not in self._built and owner not in self._builds:
@@ -240,3 +264,7 @@ class LeftOutSearch:
             if team and path.endswith(MANIFEST_SUFFIXES) and scope.defines_agent(path):
                 teams.add(team)
         return set(map(posixpath.dirname, teams))
+
+
+def _may_be_manifest(path: str) -> bool:
+    return path.endswith(MANIFEST_SUFFIXES) or is_kustomization(path)

@@ -10,6 +10,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
+from enum import Enum, auto
 
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.diagnostics.redaction import sanitize_text
@@ -24,25 +25,28 @@ from kagent_render.sources.builds.planning.scope import ProjectScope
 from kagent_render.sources.builds.problems import Impact, build_diagnostic
 from kagent_render.sources.builds.proposal import advise_exclusion, format_entry
 from kagent_render.sources.builds.result import Override
-from kagent_render.sources.builds.running.builder import Builder, Policy
+from kagent_render.sources.builds.running.builder import Builder, Failure, Policy
 from kagent_render.sources.files.checkout import is_kustomization
 
 
-def check_outer_build(
-    scope: ProjectScope,
-    outer: Candidate,
-    roots: Sequence[Candidate],
-    entrypoints: Sequence[EntryPoint],
-) -> Override | None:
-    """Return the error if the unlisted build `outer` changes one of the `roots` that it includes.
+class Outcome(Enum):
+    """What an unlisted build deploys, if it changes no entry point."""
 
-    `entrypoints` has the results of building those roots.
-    """
+    NOTHING_NEW = auto()
+    OTHER_OBJECTS = auto()
+
+
+def check_outer_build(
+    scope: ProjectScope, outer: Candidate, roots: Sequence[Candidate], listed: Builder
+) -> Override | Outcome:
+    """Compare the unlisted build `outer` with the `roots` that it includes, which `listed` has run."""
     graph = scope.graph
     inputs = graph.list_inputs(outer)
     inner = [root for root in roots if root.path in inputs]
+    has_other_files = not inner or any(map(scope.catalog.has_primary, inputs - listed.inputs))
+    outcome = Outcome.OTHER_OBJECTS if has_other_files else Outcome.NOTHING_NEW
     if not inner or not _may_change(scope, outer, inner):
-        return None
+        return outcome
     inner_builds = [build for root in inner for build in graph.descend(root)]
     inner_files = {path for build in inner_builds for path in build.plan.resources}
 
@@ -53,17 +57,31 @@ def check_outer_build(
     builder = Builder(graph, has_inner_file)
     builder.add(outer, roots, Policy())
     failures = [failure for failure in builder.failures if failure.impact is Impact.BLOCKING]
-    deployed = group_by(_list_used(scope, builder.entrypoints), lambda document: document.ref)
-
+    deployed = _list_used(scope, builder.entrypoints)
     labels = set(map(graph.label, inner_builds))
-    changed = []
-    for document in _list_used(scope, (entry for entry in entrypoints if entry.label in labels)):
-        # If the outer build fails, it may change any of them.
-        if failures or all(other.value != document.value for other in deployed.get(document.ref, ())):
-            changed.append(document)
-    if not changed:
-        return None
+    locked = _list_used(scope, (entry for entry in listed.entrypoints if entry.label in labels))
+    # If the outer build fails, it may change any of them.
+    changed = locked if failures else _subtract(locked, deployed)
+    if changed:
+        return _report(scope, outer, changed, failures)
+    # Beside the entry point, it may deploy a copy of the same base, as in another namespace.
+    return Outcome.OTHER_OBJECTS if _subtract(deployed, _list_used(scope, listed.entrypoints)) else outcome
 
+
+def _subtract(documents: Iterable[Document], others: Iterable[Document]) -> list[Document]:
+    """Return the objects that have no exact copy among `others`."""
+    copies = group_by(others, lambda other: other.ref)
+    remaining = []
+    for document in documents:
+        if all(copy.value != document.value for copy in copies.get(document.ref, ())):
+            remaining.append(document)
+    return remaining
+
+
+def _report(
+    scope: ProjectScope, outer: Candidate, changed: Sequence[Document], failures: Sequence[Failure]
+) -> Override:
+    graph = scope.graph
     namespaces = frozenset(filter(None, (document.ref.namespace for document in changed)))
     name = sanitize_text(graph.label(outer))
     exclusion = advise_exclusion(scope, outer)

@@ -35,12 +35,16 @@ class Owners:
         # One build is asked about each file in its directory.
         self._is_owner = cache(self._judge_build)
 
-    def find(self, path: str, included: Collection[str] = ()) -> Candidate | None:
-        """Return the innermost owner of a file, if it has one.
+    def find(self, path: str) -> Candidate | None:
+        """Return the innermost owner of a file, if it has one."""
+        return self._find(path, ())
 
-        `included` is what the file itself builds or deploys. None of that owns it, because the Application at
-        the top of a cluster often lies in the directory that it deploys.
-        """
+    def find_for_build(self, build: Candidate) -> Candidate | None:
+        """Return the innermost owner of a kustomization or a deployer, if it has one."""
+        # Nothing that it deploys owns it, because a cluster's top Application often lies in its own `path`.
+        return self._find(build.path, self._scope.graph.list_inputs(build))
+
+    def _find(self, path: str, included: Collection[str]) -> Candidate | None:
         for directory in parent_paths(path):
             for build in self._by_directory.get(directory, ()):
                 if build.path == path or build.path in included:
@@ -60,6 +64,9 @@ class Owners:
         if build.deployer:
             # If its directory has a kustomization, that is the owner. A refused deployer has no plan.
             if not build.plan.path or checkout.exists(build.plan.path):
+                return False
+            # Every repository has a `.`, so one that selects nothing there probably reads another.
+            if not build.plan.directory and not build.plan.resources:
                 return False
         else:
             written = read_kustomization(checkout, build.path)
