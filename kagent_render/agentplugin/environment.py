@@ -14,7 +14,8 @@ from kagent_render.agentplugin.model import CompiledAgent, PluginVariable
 from kagent_render.agentplugin.reserved import FORWARDED_VARIABLES, is_dropped_variable, is_reserved_secret
 from kagent_render.common.diagnostics.model import Diagnostic, Severity
 from kagent_render.common.diagnostics.reasons import Reason
-from kagent_render.common.formats.fields import get_field
+from kagent_render.common.formats.fields import get_field, get_list
+from kagent_render.manifests.external import is_stand_in
 from kagent_render.manifests.hub import AgentPlugin, PlatformAgent, Secret
 
 
@@ -120,6 +121,29 @@ def _env_diagnostic(
     return entry.plugin.document.diagnostic(
         reason, field, message, hint=hint, severity=severity, sensitive=True
     )
+
+
+def check_file_volumes(compiled: CompiledAgent) -> Iterator[Diagnostic]:
+    """Report each `fileKeyRef` whose volume is not an `emptyDir`, for which Kubernetes refuses the Pod."""
+    agent = compiled.agent
+    if is_stand_in(agent.document):  # We do not know its volumes.
+        return
+    names = {volume.name for volume in compiled.volumes if compiled.image_volumes.copied}
+    for field in ("extraVolumes", "sidecarVolumes"):
+        for volume in get_list(agent.spec, "deployment", field):
+            # Kubernetes makes a volume without any source an `emptyDir`.
+            if volume.keys() <= {"name", "emptyDir"}:
+                names.add(volume["name"])
+    for entry in compiled.env:
+        name = get_field(entry.variable.source, "fileKeyRef", "volumeName")
+        if name is not None and name not in names:
+            yield entry.plugin.document.diagnostic(
+                Reason.INVALID_SPEC,
+                ("spec", "env", entry.index, "valueFrom", "fileKeyRef", "volumeName"),
+                f"PlatformAgent `{agent.name}` declares no `emptyDir` volume called `{name}`, and Kubernetes"
+                " refuses a Deployment that reads a variable from any other kind of volume",
+                hint="name an `emptyDir` in `spec.deployment.extraVolumes` of the PlatformAgent",
+            )
 
 
 def check_secret_keys(

@@ -3,6 +3,12 @@
 The operator drops a plugin's variable if the name is reserved, or if it sets that variable itself. If a
 plugin reads a Secret of the installation, it stops updating the whole agent. The names are those of the
 release that `model.UPSTREAM` names. `environment.py` reports the plugins that use them.
+
+The reserved names of variables and Secrets follow:
+https://github.com/gke-labs/kube-agents/blob/5d49e6e2ed4ad8fde435b4e7d06d6eeb457564b4/k8s-operator/internal/controller/platformagent_plugin_env.go#L31-L204
+The variables that the operator sets follow `buildPodTemplateSpec` and `buildBaseContainers`:
+https://github.com/gke-labs/kube-agents/blob/5d49e6e2ed4ad8fde435b4e7d06d6eeb457564b4/k8s-operator/internal/controller/platformagent_manifests.go#L3195
+https://github.com/gke-labs/kube-agents/blob/5d49e6e2ed4ad8fde435b4e7d06d6eeb457564b4/k8s-operator/internal/controller/platformagent_manifests.go#L6448
 """
 
 from __future__ import annotations
@@ -67,7 +73,9 @@ FORWARDED_VARIABLES: Final = frozenset({
     "OTEL_RESOURCE_ATTRIBUTES", "OTEL_SDK_DISABLED", "OTEL_SERVICE_NAME", "POST_MERGE_READS_PER_TICK",
     "PR_AGENT_SHARED_LISTING",
 })  # fmt: skip
-"""The variables that the operator copies from the PlatformAgent's `spec.deployment.env`."""
+"""The variables that the operator copies from the PlatformAgent's `spec.deployment.env`:
+https://github.com/gke-labs/kube-agents/blob/5d49e6e2ed4ad8fde435b4e7d06d6eeb457564b4/k8s-operator/internal/controller/platformagent_manifests.go#L5978
+"""
 
 _GKE_VARIABLES: Final = ("GCP_PROJECT_ID", "GKE_CLUSTER_NAME", "GKE_LOCATION", "GKE_PROJECT_ID")
 _TEAMS_VARIABLES: Final = ("TEAMS_ALLOWED_USERS", "TEAMS_ALLOW_ALL_USERS", "TEAMS_RELAY_URL")

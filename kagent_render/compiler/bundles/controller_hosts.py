@@ -3,6 +3,10 @@
 The controller does not know which settings are addresses. It allows the origin of every string in a model's
 configuration that parses as a URL, so even `ollama.options.stop: https://example.org` opens a host to the
 agent's shell. It also allows a Harness's OpenTelemetry collectors, and the public API of some providers.
+
+The rules for models follow `agentConfigDestinations`, and those for collectors follow `Destinations`:
+https://github.com/kagent-dev/kagent/blob/1728858c3b60e94f5c637b3cd3227310f859ba94/go/core/internal/translator/adkconfig/builder.go#L299-L364
+https://github.com/kagent-dev/kagent/blob/1728858c3b60e94f5c637b3cd3227310f859ba94/go/core/internal/translator/otel.go#L50-L67
 """
 
 from __future__ import annotations
@@ -61,13 +65,15 @@ _OLLAMA_CATALOG: Final = frozenset(
         "qwen3.5:397b",
     }
 )
-"""The models that kagent 1.1.1 sends to Ollama's cloud service even without the tag `cloud`."""
+"""The models that kagent 1.1.1 sends to Ollama's cloud service even without the tag `cloud`:
+https://github.com/kagent-dev/kagent/blob/1728858c3b60e94f5c637b3cd3227310f859ba94/go/adk/pkg/models/ollama.go#L48-L69
+"""
 
 _LOCAL_OLLAMA: Final = "http://localhost:11434"
 
 
 class MentionedUrl(NamedTuple):
-    """A URL in a setting. `origin` is None if no egress rule can allow it, so that kagent refuses it."""
+    """A URL in a setting. `origin` is None if no egress rule can allow it, which stops the agent."""
 
     origin: str | None
     field: Provenance

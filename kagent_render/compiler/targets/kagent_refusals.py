@@ -3,6 +3,9 @@
 Its API server or its compiler rejects each of these, and the agent's previous revision keeps running. A new
 approval in the same change would then not take effect either. They are warnings, because kagent 1.0 accepts
 some of them, and a later release may accept others. `adapters/controller.py` has the errors.
+
+A URL without an egress rule is worse than a refusal, and is an error. kagent makes that revision Ready in
+place of the working one, and then fails to start any conversation.
 """
 
 from __future__ import annotations
@@ -13,7 +16,7 @@ from typing import Any, Final
 from kagent_render.common.diagnostics.model import Diagnostic, Severity
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.diagnostics.wording import format_choices
-from kagent_render.common.formats.fields import get_field
+from kagent_render.common.formats.fields import get_field, get_list
 from kagent_render.common.urls import parse_destination
 from kagent_render.compiler.adapters.base import parse_number
 from kagent_render.compiler.bundles.controller_hosts import list_collectors, list_model_urls
@@ -22,7 +25,7 @@ from kagent_render.compiler.model.bundle import AgentConfiguration, Bundle
 from kagent_render.compiler.model.connections import ResolvedModel, ResolvedServer
 from kagent_render.compiler.model.env import Provenance
 from kagent_render.compiler.resolve.output_schema import walk_schemas
-from kagent_render.manifests.hub import Harness
+from kagent_render.manifests.hub import Agent, Harness
 from kagent_render.manifests.providers import PROVIDERS
 from kagent_render.revision.terms import SecretKeyRef, Variant
 
@@ -38,6 +41,11 @@ _CLAUDE_VARIABLES: Final = (
 )
 _CLI_VARIANTS: Final = (Variant.CLAUDE, Variant.CODEX)
 _MAX_INT32: Final = 2**31 - 1
+
+_TEMPLATE_NAME_LENGTH: Final = 50
+"""How much of an Agent's name kagent copies into the name of its ActorTemplate:
+https://github.com/kagent-dev/kagent/blob/1728858c3b60e94f5c637b3cd3227310f859ba94/go/core/internal/substrate/actor_template.go#L229-L235
+"""
 
 _MODEL_RANGES: Final = {
     "temperature": (0, 2),
@@ -78,10 +86,29 @@ def find_refusals(bundle: Bundle) -> Iterator[Diagnostic]:
         yield from _check_server(tool.server, bundle.harness.variant)
     yield from _check_output_schema(bundle.agent)
     yield from _check_forwarded_tokens(bundle)
+
+
+def check_mentioned_urls(bundle: Bundle) -> Iterator[Diagnostic]:
+    """Yield an error for each setting that kagent takes for a URL, but cannot make an egress rule for."""
     for url in (*list_model_urls(bundle), *list_collectors(bundle.harness)):
         if url.origin is None:
-            hint = "remove the URL, or use `http` or `https` with a DNS name"
-            yield refuse(url.field, "this URL, because it cannot make an egress rule for its host", hint)
+            yield url.field.diagnostic(
+                Reason.EGRESS_UNSUPPORTED,
+                "kagent 1.1 takes this value for a URL, and cannot make an egress rule for it,"
+                " so every new conversation would fail",
+                hint="remove the URL, or use `http` or `https` with a DNS name",
+                sensitive=url.field.may_hold_credential,
+            )
+
+
+def check_agent_name(agent: Agent) -> Iterator[Diagnostic]:
+    """Warn about a dot in the part of an Agent's name that begins the name of its ActorTemplate."""
+    if "." in agent.name[:_TEMPLATE_NAME_LENGTH]:
+        yield refuse(
+            Provenance(agent.document, ("metadata", "name")),
+            "a dot in an Agent's name, because Substrate allows none in the name of its ActorTemplate",
+            "use `-` in place of the dot",
+        )
 
 
 def check_harness(harness: Harness) -> Iterator[Diagnostic]:
@@ -97,6 +124,12 @@ def check_harness(harness: Harness) -> Iterator[Diagnostic]:
     cpu = get_field(harness.spec, "resources", "cpu")
     if isinstance(cpu, float) and not cpu.is_integer():
         yield refuse(spec.child("resources", "cpu"), "a fraction without quotes", f'write `"{cpu}"`')
+    # https://github.com/kagent-dev/kagent/blob/1728858c3b60e94f5c637b3cd3227310f859ba94/go/core/internal/substrate/actor_template.go#L312-L316
+    drop = ("securityContext", "capabilities", "drop")
+    for index, name in enumerate(get_list(harness.spec, *drop)):
+        if name.startswith("CAP_") or name != name.upper():
+            hint = "write the name in capitals and without `CAP_`, as in `CHOWN`"
+            yield refuse(spec.child(*drop, index), "this spelling of a capability", hint)
     for path, maximum in _HARNESS_MAXIMUMS.items():
         if (get_field(harness.spec, *path) or 0) > maximum:
             yield refuse(spec.child(*path), f"a `{path[-1]}` above {maximum}", "use a smaller number")

@@ -12,7 +12,7 @@ from kagent_render.common.formats.fields import get_field
 from kagent_render.common.urls import parse_url
 from kagent_render.compiler.model.env import Provenance
 from kagent_render.compiler.model.origins import host_problem
-from kagent_render.compiler.targets.kagent_refusals import refuse
+from kagent_render.compiler.targets.kagent_refusals import check_agent_name, refuse
 from kagent_render.manifests.config import RenderConfig
 from kagent_render.manifests.hub import Agent, Harness, ManifestObject
 from kagent_render.revision.terms import Variant
@@ -26,6 +26,7 @@ def check_controller_fields(
     """Refuse these fields if kagent-apply runs the agent, and otherwise check them as kagent does."""
     if config.run_by_controller:
         if agent:
+            yield from check_agent_name(agent)
             yield from _check_workspace(agent, harness)
         return
     if agent and agent.repositories:

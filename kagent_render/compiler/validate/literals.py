@@ -17,8 +17,8 @@ from kagent_render.common.formats.fields import get_field, walk_fields
 from kagent_render.common.fs.paths import STANDARD_INPUT
 from kagent_render.common.values import group_by
 from kagent_render.manifests.hub import KAGENT_V1_GROUP, KUBEAGENTS_GROUP
-from kagent_render.manifests.objects import is_data_reference, is_primary
-from kagent_render.manifests.schemas.kubeagents.config_maps import list_visible_keys
+from kagent_render.manifests.objects import find_model_config_maps, is_data_reference, is_primary
+from kagent_render.manifests.schemas.kubeagents.config_maps import MODEL_KEY, list_visible_keys
 from kagent_render.manifests.sizes import check_size, select_copied
 from kagent_render.redaction.evidence import find_evidence
 from kagent_render.redaction.names import PROSE
@@ -46,6 +46,11 @@ def find_literals(documents: Sequence[Document]) -> Iterator[tuple[Document, Fie
             if is_data_reference(field):
                 for config_map in by_name.get(("ConfigMap", document.ref.namespace, text), ()):
                     yield from _search_config_map(config_map, copied, field[:-1], document.ref.group)
+    # A PlatformAgent's lock copies its model's configuration, although no field refers to it.
+    for config_map in find_model_config_maps(documents):
+        text = get_field(config_map.value, "data", MODEL_KEY)
+        if isinstance(text, str) and find_evidence(MODEL_KEY, text):
+            yield config_map, ("data", MODEL_KEY)
 
 
 def _name_field(manifest: Any, field: FieldPath) -> str:

@@ -261,7 +261,7 @@ def test_damaged_lock_is_reported_and_repaired_by_render(platform: Path, damage:
 
 
 def bump_schema_version(directory: Path) -> None:
-    edit(directory / LOCK, "  format: 2\n", "  format: 3\n")
+    edit(directory / LOCK, "  format: 3\n", "  format: 4\n")
 
 
 def test_newer_lock_is_never_overwritten(platform: Path) -> None:
@@ -271,13 +271,13 @@ def test_newer_lock_is_never_overwritten(platform: Path) -> None:
     before = tree(platform)
     result = render(platform)
     assert (result.status, summarize_errors(result)) == (1, [("LockInvalid", None, "spec.format")])
-    assert "has format 3" in result.errors[0]["message"]
+    assert "has format 4" in result.errors[0]["message"]
     assert render(platform, "--keep-going").status == 1
     assert tree(platform) == before
 
 
 def test_newer_lock_with_unpinned_tag_suggests_upgrade(platform: Path) -> None:
-    edit(platform / LOCK, "format: 2", "format: 3")
+    edit(platform / LOCK, "format: 3", "format: 4")
     (platform / "tagged.yaml").write_text(plugin("tagged", image="registry.example.com/plugins/tagged:v1"))
     newer = next(diagnostic for diagnostic in check(platform).errors if diagnostic["reason"] == "LockInvalid")
     assert "upgrade kagent-render" in newer["hint"]

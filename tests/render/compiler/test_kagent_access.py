@@ -98,6 +98,17 @@ def test_collector_is_open_unless_every_signal_is_off(
     assert (DROP in shop.sandbox()["reaches"]) is is_open
 
 
+@pytest.mark.parametrize("signal", ["TRACES", "METRICS", "LOGS"])
+def test_own_collector_of_a_signal_replaces_the_common_one(shop: KagentShop, signal: str) -> None:
+    values = {f"OTEL_{name}_EXPORTER": "none" for name in ("TRACES", "METRICS", "LOGS") if name != signal}
+    values["OTEL_EXPORTER_OTLP_ENDPOINT"] = "https://common.example.org"
+    values[f"OTEL_EXPORTER_OTLP_{signal}_ENDPOINT"] = DROP
+    shop.harness["env"] = [{"name": name, "value": value} for name, value in values.items()]
+    reaches = shop.sandbox()["reaches"]
+    assert DROP in reaches
+    assert "https://common.example.org:443" not in reaches
+
+
 @pytest.mark.parametrize(
     ("provider", "block", "host", "is_open"),
     [("OpenAI", "openAI", "api.openai.com", True), ("Mistral", "mistral", "api.mistral.ai", False)],
@@ -110,7 +121,12 @@ def test_public_api_beside_a_base_url(
 
 
 @pytest.mark.parametrize(
-    ("model", "receivers"), [("qwen3:cloud", ["https://api.ollama.com:443"]), ("qwen3", [])]
+    ("model", "receivers"),
+    [
+        ("qwen3:cloud", ["https://api.ollama.com:443"]),
+        ("gpt-oss:120b", ["https://api.ollama.com:443"]),  # kagent knows this one without the tag.
+        ("qwen3", []),
+    ],
 )
 def test_ollama_key_goes_only_to_the_api_and_for_a_cloud_model(
     shop: KagentShop, model: str, receivers: list[str]

@@ -35,12 +35,18 @@ def variables(*names: str) -> dict[str, Any]:
     return {"env": [{"name": name, "value": "1"} for name in names]}
 
 
+def dropping(*capabilities: str) -> dict[str, Any]:
+    return {"securityContext": {"capabilities": {"drop": list(capabilities)}}}
+
+
 @pytest.mark.parametrize(
     ("engine", "settings", "field"),
     [
         ("kagent", {"resources": {"cpu": 0.5}}, "spec.resources.cpu"),
         ("kagent", {"workload": {"args": []}}, "spec.workload.args"),
         ("codex", {"workload": {"command": ["/codex"]}}, "spec.workload.command"),
+        ("kagent", dropping("ALL", "CAP_CHOWN"), "spec.securityContext.capabilities.drop[1]"),
+        ("kagent", dropping("chown"), "spec.securityContext.capabilities.drop[0]"),
         ("kagent", variables("KAGENT_IDLE_TIMEOUT"), "spec.env[0].name"),
         ("claude", variables("CLAUDE_CODE_MAX_RETRIES"), "spec.env[0].name"),
         ("kagent", variables(*(f"V{number}" for number in range(21))), "spec.env"),
@@ -56,6 +62,7 @@ def test_harness(shop: KagentShop, engine: str, settings: Any, field: str) -> No
     ("engine", "settings"),
     [
         ("kagent", {"resources": {"cpu": "0.5"}}),
+        ("kagent", dropping("ALL", "NET_RAW")),
         ("kagent", variables(*(f"V{number}" for number in range(20)))),
         ("claude", variables("OTEL_LOG_FORMAT")),
     ],
@@ -233,3 +240,21 @@ def test_harness_without_an_agent_is_no_concern_of_kagent_on_our_own_server(tmp_
     shop = Shop(tmp_path)
     shop.add("Harness", "spare", **shop.harness, resources={"cpu": 0.5})
     assert "RefusedByKagent" not in shop.run("render").err
+
+
+@pytest.mark.parametrize(
+    ("name", "is_refused"), [("clerk.v2", True), (f"{'a' * 49}.b", True), (f"{'a' * 50}.b", False)]
+)
+def test_dot_in_the_name_of_an_agent(shop: KagentShop, name: str, is_refused: bool) -> None:
+    shop.objects["Agent-clerk"]["metadata"]["name"] = name
+    assert shop.problems() == (refused("metadata.name") if is_refused else [])
+
+
+def test_model_name_without_an_egress_rule_is_an_error(shop: KagentShop) -> None:
+    shop.model["model"] = "gpt://folder/small/latest"
+    assert shop.problems() == [("error", "EgressUnsupported", "spec.model")]
+
+
+def test_collector_without_an_egress_rule_is_an_error(shop: KagentShop) -> None:
+    shop.harness["env"] = [{"name": "OTEL_EXPORTER_OTLP_ENDPOINT", "value": "http://10.0.0.1:4318"}]
+    assert ("error", "EgressUnsupported", "spec.env[0].value") in shop.problems()

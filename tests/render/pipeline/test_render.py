@@ -192,7 +192,7 @@ def test_strict_turns_warnings_into_errors(team: Path) -> None:
     assert tree(team) == before
 
 
-NEWER = ("  format: 2\n", "  format: 3\n")
+NEWER = ("  format: 2\n", "  format: 4\n")
 
 
 def test_does_not_overwrite_lock_from_newer_release(team: Path) -> None:

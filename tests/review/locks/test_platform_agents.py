@@ -120,3 +120,9 @@ def test_upgrade_of_format_1_changes_no_setting(tmp_path: Path, rules_before: st
     annotated = lock_agent(tmp_path, {f"{GROUP}/custom-egress-cidrs": "10.0.0.0/8"}, MOUNT)
     new = PlatformAgentLock(annotated.ref, {**annotated.spec, "format": 2})
     assert judge(old, new) == rules
+
+
+def test_more_replicas_need_approval(tmp_path: Path) -> None:
+    one = lock_agent(tmp_path, deployment={"availability": {"replicas": 1}})
+    two = lock_agent(tmp_path, deployment={"availability": {"replicas": 2}})
+    assert judge(one, two) == {Rule.SETTING}

@@ -109,3 +109,36 @@ def test_lock_of_another_project_counts_if_it_has_the_same_object(
     # A project that this review does not judge excuses nothing, because the same change could add it.
     alone = run("diff", "--path", "platform", "-o", "json", cwd=tmp_path)
     assert [risk["rule"] for risk in alone.json["risks"]] == ["unreviewed"]
+
+
+def test_object_that_was_only_an_external_copy_is_new(shop: KagentShop) -> None:
+    shop.lock()
+    server = shop.objects.pop("RemoteMCPServer-orders")
+    copy = shop.root / ".kagent/external/orders.yaml"
+    copy.parent.mkdir(parents=True)
+    (shop.root / "RemoteMCPServer-orders.yaml").rename(copy)
+    shop.commit()
+
+    copy.unlink()
+    shop.objects["RemoteMCPServer-orders"] = server
+    assert shop.rules() == ["unreviewed"]
+
+
+def test_lock_of_a_rendered_project_excuses_nothing(tmp_path: Path) -> None:
+    """That project deploys only its output, so its locks do not say what kagent's controller does."""
+    (tmp_path / "platform").mkdir()
+    (tmp_path / "team").mkdir()
+    platform = KagentShop(tmp_path / "platform")
+    team = KagentShop(tmp_path / "team")
+    team.inline["tools"] = [{"mcp": {"server": SERVER}}]
+    platform.lock()
+    team.lock()
+    commit_all(tmp_path)
+
+    for shop in (platform, team):
+        shop.server["timeout"] = "1m"
+        shop.lock()
+    risks = run("diff", "-o", "json", cwd=tmp_path).json["risks"]
+    assert [(risk["rule"], risk["file"]) for risk in risks] == [
+        ("unreviewed", "platform/RemoteMCPServer-orders.yaml")
+    ]
