@@ -47,8 +47,8 @@ class ApiResponse:
 class ApiServer(ControlPlane):
     """An API server with methods for defining CRDs and validating objects."""
 
-    def __init__(self) -> None:
-        super().__init__()
+    def __init__(self, *flags: str) -> None:
+        super().__init__(*flags)
         self._paths: dict[tuple[str, str], tuple[str, str]] = {}
 
     def request(

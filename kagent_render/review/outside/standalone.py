@@ -93,9 +93,10 @@ def _list_changed(base: ProjectSnapshot | None, head: ProjectSnapshot) -> list[D
 
 
 def _list_locked(project: ProjectSnapshot) -> Iterator[Document]:
-    """Yield the objects of a project that its agents' locks copy."""
-    if project.opened.is_rendered:  # Its locks describe what kagent-apply does with an object.
-        return
+    """Yield the objects of a project that its agents' locks copy.
+
+    Only the controller's targets count, because other locks describe what kagent-apply does with an object.
+    """
     for group, target in _TARGET_OF_GROUP.items():
         locked = list_locked_objects(agent for agent in project.agents if agent.lock.spec["target"] == target)
         for document in project.documents:

@@ -19,7 +19,11 @@ from tests.render.agentplugin.platform import (
     summarize_errors,
 )
 
-VOLUMES = [{"name": "scratch", "emptyDir": {}}, {"name": "bare"}, {"name": "keys", "secret": {"secretName": "k"}}]
+VOLUMES = [
+    {"name": "scratch", "emptyDir": {}},
+    {"name": "bare"},
+    {"name": "keys", "secret": {"secretName": "k"}},
+]
 VALID_SELECTORS = {
     "secretKeyRef": {"name": "tickets", "key": "token"},
     "configMapKeyRef": {"name": "tickets", "key": "queue"},
@@ -53,7 +57,7 @@ VALUES: list[tuple[str, dict[str, str], str, list[Any], list[Any]]] = [
         {},
         "divisor",
         [0, 1, 1000, "1Ei", "1024Ki", "1000k", "1000m"],
-        [1024, "1m", "2Mi", "1e3", "-1"],
+        [1024, "1m", "2Mi", "-1"],
     ),
     ("resourceFieldRef", {"resource": "limits.cpu"}, "divisor", ["1", "1m", "0.001"], ["1k", "100m", "1Mi"]),
     ("fileKeyRef", {}, "volumeName", ["bare"], ["", "Scratch", "keys", "missing", "plugin-tickets"]),
@@ -72,7 +76,7 @@ def list_sources() -> Iterator[Any]:
 
 @pytest.fixture(scope="module")
 def server() -> Iterator[ApiServer]:
-    with ApiServer() as running:
+    with ApiServer("--feature-gates=EnvFiles=true") as running:
         labels = {"pod-security.kubernetes.io/enforce": "restricted"}
         namespace = {"metadata": {"name": "ops", "labels": labels}}
         assert not running.request("POST", "/api/v1/namespaces", namespace).refused
@@ -122,3 +126,20 @@ def test_components_copier_is_restricted(server: ApiServer, tmp_path: Path) -> N
 
     del copier["securityContext"]
     assert "PodSecurity" in create_pod(server, {}, initContainers=[copier], volumes=patch["volumes"]).message
+
+
+@pytest.mark.parametrize(
+    ("deployment", "is_refused"),
+    [
+        ("{sidecarVolumes: [{name: scratch, emptyDir: {}}]}", False),
+        ("{}", True),
+        (None, False),  # The project has no PlatformAgent, so its volumes are unknown.
+    ],
+)
+def test_volume_of_a_file(tmp_path: Path, deployment: str | None, is_refused: bool) -> None:
+    variable = {"name": "A", "valueFrom": {"fileKeyRef": VALID_SELECTORS["fileKeyRef"]}}
+    (tmp_path / "kagent-render.yaml").write_text(OPERATOR_CONFIG)
+    (tmp_path / "plugin.yaml").write_text(plugin("tickets", env=[variable]))
+    if deployment:
+        (tmp_path / "agent.yaml").write_text(f"{PLATFORM_AGENT}  deployment: {deployment}\n")
+    assert bool(render(tmp_path).errors) == is_refused

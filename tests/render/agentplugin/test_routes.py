@@ -8,7 +8,13 @@ from typing import Any
 import pytest
 import yaml
 
-from tests.render.agentplugin.platform import OPERATOR_CONFIG, PLATFORM_AGENT, plugin, render, summarize_errors
+from tests.render.agentplugin.platform import (
+    OPERATOR_CONFIG,
+    PLATFORM_AGENT,
+    plugin,
+    render,
+    summarize_errors,
+)
 
 DRIFT = "platform-agent-drift-audit-sub"
 

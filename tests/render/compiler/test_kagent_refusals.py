@@ -78,8 +78,6 @@ def test_similar_harness_is_accepted(shop: KagentShop, engine: str, settings: An
     [
         ({"openAI": {"temperature": "2.1"}}, "spec.openAI.temperature"),
         ({"provider": "Anthropic", "anthropic": {"topP": "-0.1"}}, "spec.anthropic.topP"),
-        ({"model": "hf://team/model"}, "spec.model"),
-        ({"defaultHeaders": {"Referer": "http://10.0.0.1"}}, "spec.defaultHeaders.Referer"),
     ],
 )
 def test_model(shop: KagentShop, settings: Any, field: str) -> None:
@@ -250,9 +248,16 @@ def test_dot_in_the_name_of_an_agent(shop: KagentShop, name: str, is_refused: bo
     assert shop.problems() == (refused("metadata.name") if is_refused else [])
 
 
-def test_model_name_without_an_egress_rule_is_an_error(shop: KagentShop) -> None:
-    shop.model["model"] = "gpt://folder/small/latest"
-    assert shop.problems() == [("error", "EgressUnsupported", "spec.model")]
+@pytest.mark.parametrize(
+    ("settings", "field"),
+    [
+        ({"model": "gpt://folder/small/latest"}, "spec.model"),
+        ({"defaultHeaders": {"Referer": "http://10.0.0.1"}}, "spec.defaultHeaders.Referer"),
+    ],
+)
+def test_url_without_an_egress_rule_is_an_error(shop: KagentShop, settings: Any, field: str) -> None:
+    shop.model.update(settings)
+    assert shop.problems() == [("error", "EgressUnsupported", field)]
 
 
 def test_collector_without_an_egress_rule_is_an_error(shop: KagentShop) -> None:

@@ -54,6 +54,7 @@ def test_new_host_fails_the_gate(tmp_path: Path, files: Json, target: str) -> No
     project = create(tmp_path, files | {"models.yaml": gateway()}, pluginTarget=target)
     assert read_config_maps(project) == {"litellm-config": {"data[config.yaml]": MODEL}}
     assert review(project, {"models.yaml": gateway(MOVED)}) == ({"setting"}, [])
+    assert "for model" in project.risks()[0]["message"]
 
 
 @pytest.mark.parametrize(("before", "after"), [({}, gateway()), ({"models.yaml": gateway()}, None)])

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from tests.git_repositories import commit_all
-from tests.render.shop import IMAGE, SERVER, SUBSTRATE, KagentShop
+from tests.render.shop import IMAGE, SERVER, SUBSTRATE, KagentShop, Shop
 from tests.running import run
 
 OLD = "kagent.dev/v1alpha2"
@@ -129,7 +129,7 @@ def test_lock_of_a_rendered_project_excuses_nothing(tmp_path: Path) -> None:
     (tmp_path / "platform").mkdir()
     (tmp_path / "team").mkdir()
     platform = KagentShop(tmp_path / "platform")
-    team = KagentShop(tmp_path / "team")
+    team = Shop(tmp_path / "team")
     team.inline["tools"] = [{"mcp": {"server": SERVER}}]
     platform.lock()
     team.lock()
