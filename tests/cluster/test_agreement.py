@@ -32,6 +32,9 @@ STRICTER: Final[dict[str, Callable[[Diagnostic], bool]]] = {
     "an invalid matchLabels key, which CEL cannot check within its cost limit": lambda diagnostic: (
         "label key" in diagnostic.message and ".matchLabels" in str(diagnostic.field)
     ),
+    "a variable's source that a Pod cannot have": lambda diagnostic: (
+        re.fullmatch(r"spec\.env\[\d+\]\.valueFrom\.\w+\.\w+", str(diagnostic.field)) is not None
+    ),
 }
 """Cases in which the renderer is deliberately stricter than its CRDs."""
 

@@ -74,7 +74,6 @@ spec:
         ("configMapKeyRef: {name: slack, key: typo}", False),
         pytest.param("secretKeyRef: {name: empty, key: typo}", False, id="filled in the cluster"),
         pytest.param("secretKeyRef: {name: github, key: typo}", False, id="in another namespace"),
-        pytest.param("secretKeyRef: {key: typo}", False, id="without a name"),
     ],
 )
 def test_key_that_a_secret_lacks_is_reported(source: str, is_reported: bool) -> None:

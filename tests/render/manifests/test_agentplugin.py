@@ -157,7 +157,7 @@ def variable(**source: Any) -> dict[str, Any]:
 
 
 SOURCES: dict[str, tuple[dict[str, Any], dict[str, Any]]] = {
-    "secretKeyRef": ({"key": "k"}, {"key": "k", "name": ""}),
+    "secretKeyRef": ({"name": "s", "key": "k"}, {}),
     "configMapKeyRef": ({"name": "c", "key": "k", "optional": True}, {}),
     "fieldRef": ({"apiVersion": "v1", "fieldPath": "metadata.name"}, {}),
     "resourceFieldRef": ({"containerName": "c", "resource": "limits.cpu", "divisor": "1m"}, {}),
@@ -178,8 +178,8 @@ def test_value_source_gets_api_server_defaults(
 
 
 INCOMPLETE = {
-    "secretKeyRef": ("key",),
-    "configMapKeyRef": ("key",),
+    "secretKeyRef": ("name", "key"),
+    "configMapKeyRef": ("name", "key"),
     "fieldRef": ("fieldPath",),
     "resourceFieldRef": ("resource",),
     "fileKeyRef": ("key", "path", "volumeName"),
@@ -201,9 +201,9 @@ def test_value_source_rejects_unknown_fields(source: str) -> None:
     assert reasons_and_fields(found) == [("UnknownField", f"spec.env[0].valueFrom.{source}.keys")]
 
 
-@pytest.mark.parametrize("divisor", ["1", "1Mi", "-.5e+3", "+1.k", "0", 1, 0])
+@pytest.mark.parametrize("divisor", ["1", "1Mi", ".001M", "+1.k", "0", 1, 0])
 def test_accepts_quantity_as_divisor(divisor: object) -> None:
-    decode_valid(plugin(**variable(resourceFieldRef={"resource": "limits.cpu", "divisor": divisor})))
+    decode_valid(plugin(**variable(resourceFieldRef={"resource": "limits.memory", "divisor": divisor})))
 
 
 @pytest.mark.parametrize("divisor", ["", "1Q", "1Mi\n", "Mi", ".", 1.5, True, [1], 2**53 + 1])

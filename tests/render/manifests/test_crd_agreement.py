@@ -68,7 +68,7 @@ STRICTER: Final[dict[str, Callable[[Diagnostic], bool]]] = {
     "a model without a name": lambda diagnostic: diagnostic.field == "spec.model",
     "a malformed duration": lambda diagnostic: diagnostic.field in ("spec.timeout", "spec.sseReadTimeout"),
     "a variable whose source a pod cannot have": lambda diagnostic: (
-        re.fullmatch(r"spec\.env\[\d+\]\.valueFrom", str(diagnostic.field)) is not None
+        re.fullmatch(r"spec\.env\[\d+\]\.valueFrom(\.\w+\.\w+)?", str(diagnostic.field)) is not None
     ),
     "a variable whose name a pod cannot have": lambda diagnostic: "printable ASCII" in diagnostic.message,
     "an integer that cannot be hashed": lambda diagnostic: (

@@ -1,4 +1,4 @@
-"""A PlatformAgent's model is in its lock, and the rest of its gateway's configuration is never passed over."""
+"""A PlatformAgent's model is in its lock, and the rest of its gateway's configuration is listed."""
 
 from __future__ import annotations
 
