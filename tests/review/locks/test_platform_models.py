@@ -67,7 +67,13 @@ def test_model_that_comes_or_goes_fails_the_gate(tmp_path: Path, before: Json, a
 
 
 @pytest.mark.parametrize(
-    "other", [gateway(namespace="lab"), gateway(name="litellm-configs"), gateway() | {"data": {"a": "b"}}]
+    "other",
+    [
+        gateway(namespace="lab"),
+        gateway(name="litellm-configs"),
+        gateway() | {"metadata": {"namespace": "ops"}},
+        gateway() | {"data": {"a": "b"}},
+    ],
 )
 def test_other_config_maps_are_not_locked(tmp_path: Path, other: Json) -> None:
     assert read_config_maps(create(tmp_path, FILES | {"models.yaml": other})) is None
