@@ -15,7 +15,8 @@ from kagent_render.common.formats.document import Document, as_list
 from kagent_render.common.formats.fields import get_field
 from kagent_render.common.values import group_by
 from kagent_render.sources.builds.checks.effects import Effects
-from kagent_render.sources.builds.planning.includes import PATCH_FIELDS, (
+from kagent_render.sources.builds.planning.includes import (
+    PATCH_FIELDS,
     Kustomization,
     fold_fields,
     list_includes,
