@@ -3,8 +3,8 @@
 `ssl` is imported on demand, because most runs of kagent-render never use the network.
 
 Python 3.13 changed which CAs it accepts, so we create every TLS context that we can ourselves. The Kubernetes
-client and botocore have no setting for one, so we give the former our own connection class, and override two
-private methods of the latter's HTTP session.
+client and botocore have no setting for one, so we give the former our own connection class, and send the
+latter's requests ourselves.
 """
 
 from __future__ import annotations

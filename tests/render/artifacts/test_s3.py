@@ -3,18 +3,17 @@
 from __future__ import annotations
 
 import functools
-import inspect
 import os
 import re
 import socket
 import ssl
+from base64 import b64encode
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
 import pytest
 import trustme
-from botocore import httpsession
 from syrupy.assertion import SnapshotAssertion
 
 from kagent_render.artifacts.s3 import S3Fetcher, read_aws_settings
@@ -508,14 +507,27 @@ def test_refusal_of_path_style_does_not_blame_the_credentials(server: ScriptedSe
     )
 
 
-@pytest.mark.parametrize("method", ["_get_ssl_context", "_setup_ssl_cert"])
-def test_botocore_that_ignores_our_cas_is_an_error(
-    method: str, server: ScriptedServer, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    source = inspect.getsource(httpsession).replace(method, "_renamed")
-    later: dict[str, Any] = {"__file__": httpsession.__file__}
-    exec(source, later)
-    monkeypatch.setattr(httpsession, "URLLib3Session", later["URLLib3Session"])
-    with pytest.raises(ArtifactError, match="which CAs to trust"):
-        S3Fetcher().fetch(origin_at(server), [""], FetchContext(timeouts=QUICK))
-    assert server.requests == []
+def test_proxy_gets_its_credentials(server: ScriptedServer, aws: pytest.MonkeyPatch) -> None:
+    aws.setenv("http_proxy", server.url.replace("http://", "ann:p%40ss@"))
+    in_turn(server, response())
+    source = S3Source("bucket", "a.zip", "v1", "http://store.invalid", None)
+    S3Fetcher().fetch(source, [""], FetchContext(timeouts=QUICK))
+    assert server.requests[0].headers["Proxy-Authorization"] == f"Basic {b64encode(b'ann:p@ss').decode()}"
+
+
+def test_error_code_is_read_from_the_start_of_an_endless_body(server: ScriptedServer) -> None:
+    def endless(request: Request) -> None:
+        request.wfile.write(b"HTTP/1.1 403 Forbidden\r\nConnection: close\r\n\r\n")
+        request.wfile.write(b"<Error><Code>AccessDenied</Code></Error>")
+        while True:
+            request.wfile.write(b" " * (1 << 16))
+
+    assert "AccessDenied" in failure_of(server, endless).message
+
+
+def test_retries_a_connection_that_closes_without_an_answer(server: ScriptedServer) -> None:
+    def hang_up(request: Request) -> None:
+        request.connection.shutdown(socket.SHUT_RDWR)
+
+    in_turn(server, hang_up, response())
+    assert fetcher().fetch(origin_at(server), [""], FetchContext(timeouts=RETRYING)).files
