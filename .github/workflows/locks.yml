@@ -1,4 +1,5 @@
-# Audit the locked Python packages for known vulnerabilities, and propose the newest ones that pyproject.toml allows.
+# Audit the locked Python packages for known vulnerabilities, and propose the newest ones that pyproject.toml allows,
+# together with the newest Helm 4 for the renderer's image.
 # This workflow has never been run on GitHub.
 # It needs the repository setting "Allow GitHub Actions to create and approve pull requests".
 name: locks
@@ -42,12 +43,13 @@ jobs:
         python-version: "3.11"
     # This job can push, so it must not run the build script of a new release.
     - run: make .venv/.demo lock UPGRADE="--upgrade --only-binary :all:"
+    - run: python -m scripts.upgrade_helm
     - name: Open or update the pull request
       env:
         GH_TOKEN: ${{ github.token }}
       run: |
         if git diff --quiet; then exit 0; fi
-        title="Upgrade the locked Python packages"
+        title="Upgrade the locked Python packages and Helm"
         git -c user.name='github-actions[bot]' -c user.email='41898282+github-actions[bot]@users.noreply.github.com' \
           commit --all --message "$title"
         gh auth setup-git
