@@ -41,6 +41,17 @@ def test_files_that_mention_kagent_or_a_secret_are_listed(tmp_path: Path, target
     assert list_uncovered(project, "HEAD~", "HEAD") == list(listed)
 
 
+def test_harness_without_agents_is_covered_by_its_own_lock(tmp_path: Path) -> None:
+    project = Project.declared(tmp_path, "ateapi/v1")
+    spare = next(found for found in yaml.safe_load_all(AGENTS) if found["kind"] == "Harness")
+    spare["metadata"]["name"] = "spare"
+    spare["spec"].pop("allowedAgentTemplates", None)
+    project.write({"agents/spare.yaml": spare})
+    project.render()
+    assert "no agent runs on it" in project.run("diff").out
+    assert list_uncovered(project) == []
+
+
 def from_source(kind: str) -> Json:
     return {"name": "X-Key", "valueFrom": {"type": kind, "name": "vault", "key": "key"}}
 
