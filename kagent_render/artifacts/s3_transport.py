@@ -55,7 +55,8 @@ class S3Transport:
             body = response if response.status < 300 else _read_error_body(response)
         except urllib3.exceptions.HTTPError as error:
             raise _convert_error(error, request.url) from None
-        return AWSResponse(request.url, response.status, response.headers, body)
+        headers: Any = response.headers  # botocore takes any mapping, although its stubs name one class.
+        return AWSResponse(request.url, response.status, headers, body)
 
     def _open(self, request: AWSPreparedRequest) -> urllib3.BaseHTTPResponse:
         url = urlsplit(request.url)
@@ -66,7 +67,7 @@ class S3Transport:
         return self._pools.connection_from_url(request.url).urlopen(
             request.method,
             target,
-            headers=request.headers,
+            headers=dict(request.headers.items()),
             retries=False,
             redirect=False,
             assert_same_host=False,
