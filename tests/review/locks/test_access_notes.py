@@ -49,6 +49,13 @@ def test_verdict_names_the_new_tool_of_a_sub_agent() -> None:
     assert "with approval: `void`" in format_verdict(review_edit(clerk(PAYER), edit))
 
 
+def test_verdict_says_in_words_that_a_new_agent_has_no_secret() -> None:
+    ollama = {"provider": "Ollama", "ollama": {"host": "http://ollama.ai:11434"}}
+    keyless = {"ModelConfig/model": {**ollama, "apiKeySecret": None, "apiKeySecretKey": None}}
+    twin = {"Agent/twin": load_project("default")["Agent/clerk"]}
+    assert "uses no Secret" in format_verdict(review_edit({**keyless, **clerk()}, twin))
+
+
 def test_new_approval_is_no_new_access() -> None:
     review = review_edit(clerk(bind("list")), clerk(bind("list", requireApproval=True)))
     assert "no new access found" in format_verdict(review)
@@ -91,8 +98,62 @@ def test_all_agents_that_lose_access_share_one_block() -> None:
     assert list_warned(review_edit(twin, ASK)) == [["shop/clerk", "shop/twin"]]
 
 
-def test_epoch_is_not_proposed_for_kagents_controller() -> None:
-    assert list_warned(review_edit({}, ASK, "v1")) == []
+def list_to_upgrade(review: Review) -> list[list[str]]:
+    command = "kagent agent session upgrade ID"
+    return [block.agents for block in review.blocks if command in " ".join(block.effects)]
+
+
+def allow(origin: str, header: str = "") -> Objects:
+    destination: dict[str, Any] = {"origin": origin}
+    if header:
+        destination["authentication"] = {"header": header, "secretKeyRef": {"name": "extra", "key": "token"}}
+    return {"EgressPolicy/net destinations": [{"origin": "https://packages.example.com"}, destination]}
+
+
+NO_EXTRA_HOST = {"EgressPolicy/net destinations": [{"origin": "https://packages.example.com"}]}
+LOSSES_ON_KAGENT: dict[str, tuple[Objects, Objects, bool]] = {
+    **{name: LOSSES[name] for name in ("tool", "tool of a sub-agent", "secret", "prompt", "gain")},
+    "server": ({}, clerk(), True),
+    "higher epoch": ({}, {**clerk(), "Agent/clerk metadata annotations": EPOCH}, True),
+    "copy of a model": ({"ModelConfig/model external": True}, {"ModelConfig/model": None}, False),
+    "policy": ({}, {"Agent/clerk egressPolicyRefs": None}, False),
+    "secret of a policy": (allow("https://extra.example.com", "X-Key"), NO_EXTRA_HOST, False),
+    "secret of a policy for a server's host": (
+        allow("https://till.example.com", "X-Key"),
+        NO_EXTRA_HOST,
+        False,
+    ),
+    "secret of a server whose host a policy names": (
+        allow("https://till.example.com", "X-Key"),
+        {"RemoteMCPServer/till headersFrom": None},
+        True,
+    ),
+}
+
+
+@pytest.mark.parametrize("name", LOSSES_ON_KAGENT)
+def test_review_names_kagents_command_instead_of_the_epoch(name: str) -> None:
+    given, edit, is_kept = LOSSES_ON_KAGENT[name]
+    review = review_edit(given, edit, "v1")
+    assert list_to_upgrade(review) == ([["shop/clerk"]] if is_kept else [])
+    assert list_warned(review) == []
+
+
+def test_second_harness_takes_nothing_from_open_conversations() -> None:
+    both = [{"name": "runtime"}, {"name": "second"}]
+    second = {
+        "Harness/second": load_project("seed")["Harness/runtime"],
+        "AgentTemplate/clerk harnesses include": both,
+        "AgentTemplate/reader harnesses include": both,
+    }
+    review = review_edit(TRACES, second, "seed")
+    assert review.blocks
+    assert list_warned(review) == []
+
+
+def test_kagent_0x_keeps_no_earlier_revisions() -> None:
+    review = review_edit({}, {"Agent/clerk declarative tools": None}, "v0")
+    assert list_to_upgrade(review) == list_warned(review) == []
 
 
 def test_verdict_names_a_pinned_tool_that_is_gained_with_all_tools() -> None:
