@@ -129,6 +129,9 @@ def check_file_volumes(compiled: CompiledAgent) -> Iterator[Diagnostic]:
     if is_stand_in(agent.document):  # We do not know its volumes.
         return
     names = {volume.name for volume in compiled.volumes if compiled.image_volumes.copied}
+    # The operator gives every agent this one:
+    # https://github.com/gke-labs/kube-agents/blob/5d49e6e2ed4ad8fde435b4e7d06d6eeb457564b4/k8s-operator/internal/controller/platformagent_manifests.go#L7046-L7048
+    names.add("tmp-scratch")
     for field in ("extraVolumes", "sidecarVolumes"):
         for volume in get_list(agent.spec, "deployment", field):
             # Kubernetes makes a volume without any source an `emptyDir`.

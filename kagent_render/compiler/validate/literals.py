@@ -7,6 +7,7 @@ of those values the name under which it is used, and lets `evidence.py` judge it
 
 from __future__ import annotations
 
+import base64
 from collections.abc import Collection, Iterator, Sequence
 from typing import Any, Final
 
@@ -51,6 +52,16 @@ def find_literals(documents: Sequence[Document]) -> Iterator[tuple[Document, Fie
         text = get_field(config_map.value, "data", MODEL_KEY)
         if isinstance(text, str) and find_evidence(MODEL_KEY, text):
             yield config_map, ("data", MODEL_KEY)
+        if find_evidence(MODEL_KEY, _decode(get_field(config_map.value, "binaryData", MODEL_KEY))):
+            yield config_map, ("binaryData", MODEL_KEY)
+
+
+def _decode(encoded: object) -> str:
+    """Return the text in a value of `binaryData`. An invalid value has an error of its own."""
+    try:
+        return base64.b64decode(str(encoded or "")).decode(errors="replace")
+    except ValueError:
+        return ""
 
 
 def _name_field(manifest: Any, field: FieldPath) -> str:

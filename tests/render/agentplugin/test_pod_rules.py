@@ -143,3 +143,13 @@ def test_volume_of_a_file(tmp_path: Path, deployment: str | None, is_refused: bo
     if deployment:
         (tmp_path / "agent.yaml").write_text(f"{PLATFORM_AGENT}  deployment: {deployment}\n")
     assert bool(render(tmp_path).errors) == is_refused
+
+
+def test_file_may_be_in_the_operators_own_volume(tmp_path: Path) -> None:
+    selector = {**VALID_SELECTORS["fileKeyRef"], "volumeName": "tmp-scratch"}
+    (tmp_path / "kagent-render.yaml").write_text(OPERATOR_CONFIG)
+    (tmp_path / "plugin.yaml").write_text(
+        plugin("tickets", env=[{"name": "A", "valueFrom": {"fileKeyRef": selector}}])
+    )
+    (tmp_path / "agent.yaml").write_text(PLATFORM_AGENT)
+    assert render(tmp_path).errors == []

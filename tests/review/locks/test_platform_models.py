@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import base64
 from pathlib import Path
 from typing import Any
 from unittest.mock import patch
@@ -130,3 +131,18 @@ def test_changed_values_of_a_chart_are_listed(tmp_path: Path, path: str) -> None
     project = create(tmp_path, files, entrypoints=[{"helm": {"chart": "chart", "values": ["prod.yaml"]}}])
     assert review(project, {path: "host: a.example.com\nsize: 2"}) == (set(), [path])
     assert review(project, {path: "host: b.example.com"}) == ({"setting"}, [path])
+
+
+@pytest.mark.parametrize("metadata", [{"name": "litellm"}, {"namespace": "other"}])
+def test_namesake_of_the_model_is_not_taken_for_locked(tmp_path: Path, metadata: dict[str, str]) -> None:
+    # The word `kagent` makes the review list the file, unless a lock covers it.
+    before, after = (gateway(f"{model} # kagent", **metadata) for model in (MODEL, MOVED))
+    project = create(tmp_path, FILES | {"models.yaml": gateway(), "other.yaml": before})
+    assert review(project, {"other.yaml": after}) == (set(), ["other.yaml"])
+
+
+def test_key_in_binary_data_is_reported(tmp_path: Path) -> None:
+    encoded = base64.b64encode(b"database_url: postgres://app:tulip777@db/litellm").decode()
+    project = create(tmp_path, FILES)
+    project.write({"models.yaml": {**gateway(), "data": {}, "binaryData": {"config.yaml": encoded}}})
+    assert ("CredentialLiteral", "models.yaml") in project.findings("warning")
