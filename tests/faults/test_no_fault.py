@@ -228,8 +228,8 @@ FILES = {
         Edit("drafts/agent.yaml", "", "kind: kagent.dev\nkind: kagent.dev\n"),
     )),
     "a kustomization and the patch that it lists": ValidCase((
-        Edit("agents/kustomization.yaml", "", "kind: Kustomization\npatches:\n- path: patch.yaml\n"),
-        Edit("agents/patch.yaml", "", "apiVersion: kagent.dev/v1alpha2\nkind: Harness\n"
+        Edit("overlay/kustomization.yaml", "", "kind: Kustomization\npatches:\n- path: patch.yaml\n"),
+        Edit("overlay/patch.yaml", "", "apiVersion: kagent.dev/v1alpha2\nkind: Harness\n"
              "metadata: {name: python-runtime}\nspec: {codex: {}}\n"),
     )),
     "a status and fields of the API server": ValidCase((
