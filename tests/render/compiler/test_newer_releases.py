@@ -93,6 +93,7 @@ def test_documented_procedure_for_a_manifest_that_we_refuse(tmp_path: Path, nove
     scout = shop.objects["newer/scout"] = shop.objects.pop("Agent-scout")
     if novelty == "in a build":
         (tmp_path / "newer/kustomization.yaml").write_text("resources: [scout.yaml]\n")
+        shop.config["entrypoints"] = [{"kustomize": "newer"}]
     before = shop.lock()
     commit_all(tmp_path)
 
@@ -104,6 +105,7 @@ def test_documented_procedure_for_a_manifest_that_we_refuse(tmp_path: Path, nove
     page, anchor = re.findall(r"(docs/\S+\.md)#([\w-]+)", error["hint"])[0]
     section = (REPOSITORY / page).read_text().split(f"# {anchor.replace('-', ' ').capitalize()}\n")[1]
     shop.config |= yaml.safe_load(section.split("```")[1].removeprefix("yaml"))["spec"]
+    shop.config.pop("entrypoints", None)
     assert (shop.lock(), shop.errors("check")) == (before, [])
 
     commit_all(tmp_path)
