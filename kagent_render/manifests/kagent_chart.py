@@ -11,6 +11,7 @@ from collections.abc import Iterable
 from typing import Final
 
 from kagent_render.common.formats.document import Document
+from kagent_render.common.formats.fields import get_field
 from kagent_render.manifests.hub import ObjectKey
 
 _OBJECTS: Final = {
@@ -50,6 +51,16 @@ The Secret is that of the chart, as of 0.10. The model is OpenAI's successor to 
 def is_in_chart(key: ObjectKey) -> bool:
     """Return whether kagent's Helm chart installs an object of this kind and name."""
     return key.name in _OBJECTS.get(key.kind, ())
+
+
+def is_chart_agent(agent: Document) -> bool:
+    """Return whether an Agent in a cluster is the only one that the chart of kagent 1.1 installs.
+
+    Anyone who can create an Agent can copy the chart's labels, so the name has to fit as well. See
+    https://github.com/kagent-dev/kagent/blob/v1.1.1/helm/kagent/templates/example-agents.yaml#L197-L203
+    """
+    part_of = get_field(agent.value, "metadata", "labels", "app.kubernetes.io/part-of")
+    return agent.ref.name == "platform-agent" and part_of == "kagent"
 
 
 def guess_chart_namespace(missing: Iterable[ObjectKey], external: Iterable[Document]) -> str:

@@ -98,6 +98,12 @@ def _decode_sealed_secret(document: Document) -> Secret:
     return _build_secret(document, ref, keys)
 
 
+def declares_secret(document: Document) -> bool:
+    """Return whether a manifest is a Secret, or creates one."""
+    ref = document.ref
+    return (ref.group, ref.kind) in SUPPORTING_DECODERS and ref.kind != "ConfigMap"
+
+
 def merge_secrets(secrets: list[Secret]) -> dict[tuple[str, str], Secret]:
     """Index Secrets by namespace and name, merging the keys if several manifests create the same one."""
     merged: dict[tuple[str, str], Secret] = {}

@@ -1,23 +1,46 @@
-"""Read the rendered objects of a cluster with the user's kubectl, so that their usual login works."""
+"""Read the objects of a cluster with the user's kubectl, so that their usual login works."""
 
 from __future__ import annotations
 
 import json
 import subprocess
+from collections.abc import Collection
+from dataclasses import dataclass, field
 from typing import Final
 
 from kagent_render.common.diagnostics.printable import printable
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.errors import RenderError
 from kagent_render.common.formats.document import ClusterLocator, Document
+from kagent_render.manifests.hub import KAGENT_V1, ObjectKey
 from kagent_render.manifests.objects import unwrap_lists
 from kagent_render.redaction.display import format_sentence
 
 RENDERED_GROUP: Final = "render.kagent.dev"
 RENDERED_RESOURCES: Final = ("preparedactortemplates", "preparedrevisions", "preparedskills")
-"""All that we list. The ClusterRole in `kustomize/cluster-reader` allows exactly these."""
+"""What we list for kagent-apply. The ClusterRole in `kustomize/cluster-reader` allows exactly these."""
 
+KAGENT_RESOURCES: Final = (
+    "agents",
+    "agenttemplates",
+    "egresspolicies",
+    "harnesses",
+    "modelconfigs",
+    "remotemcpservers",
+)
+"""What we list for kagent 1.x. The Role in `kustomize/kagent-reader` allows exactly these, and ConfigMaps."""
+KAGENT_ROLE_HINT: Final = "create the Role in `kustomize/kagent-reader` there, and bind your account to it"
+
+_FORBIDDEN: Final = "(Forbidden)"
 _TIMEOUT_SECONDS: Final = 120
+
+
+@dataclass
+class KagentObjects:
+    """The `KAGENT_RESOURCES` and ConfigMaps of some namespaces. `unread` says why one could not be listed."""
+
+    objects: dict[ObjectKey, Document] = field(default_factory=dict)
+    unread: dict[str, str] = field(default_factory=dict)
 
 
 def log_in(context: str | None) -> None:
@@ -53,13 +76,38 @@ def read_rendered_objects(context: str | None) -> list[Document]:
         result = _run(context, "get", name, "--all-namespaces", "--output=json")
         if result.returncode:
             raise _describe_failure(result.stderr)
-        try:
-            objects += unwrap_lists("", json.loads(result.stdout), ClusterLocator())
-        except ValueError:
-            raise _describe_failure("kubectl did not print JSON") from None
-        except RecursionError:
-            raise _describe_failure(f"one of the {resource} is nested too deeply") from None
+        objects += _parse_list(result.stdout)
     return objects
+
+
+def read_kagent_objects(context: str | None, namespaces: Collection[str]) -> KagentObjects:
+    """List kagent's objects and the ConfigMaps in some namespaces, with one request for each kind in each.
+
+    Raises:
+        RenderError: kubectl is missing, or the cluster cannot be reached or does not serve kagent's API.
+    """
+    group, _, version = KAGENT_V1.partition("/")
+    kinds = ",".join([*(f"{resource}.{version}.{group}" for resource in KAGENT_RESOURCES), "configmaps"])
+    found = KagentObjects()
+    for namespace in sorted(namespaces):
+        result = _run(context, "get", kinds, f"--namespace={namespace}", "--chunk-size=0", "--output=json")
+        if result.returncode == 0:
+            for document in _parse_list(result.stdout):
+                found.objects[ObjectKey.of(document.ref)] = document
+        elif _FORBIDDEN in result.stderr:
+            found.unread[namespace] = _read_cause(result.stderr)
+        else:
+            raise _describe_failure(result.stderr)
+    return found
+
+
+def _parse_list(output: str) -> list[Document]:
+    try:
+        return list(unwrap_lists("", json.loads(output), ClusterLocator()))
+    except ValueError:
+        raise _describe_failure("kubectl did not print JSON") from None
+    except RecursionError:
+        raise _describe_failure("an object is nested too deeply") from None
 
 
 def _build_command(context: str | None, *arguments: str) -> list[str]:
@@ -84,9 +132,13 @@ def _run(context: str | None, *arguments: str) -> subprocess.CompletedProcess[st
         raise _describe_failure(f"no answer in {_TIMEOUT_SECONDS} seconds") from None
 
 
+def _read_cause(stderr: str) -> str:
+    return printable(format_sentence(stderr.strip().rpartition("\n")[2]))
+
+
 def _describe_failure(stderr: str) -> RenderError:
-    cause = printable(format_sentence(stderr.strip().rpartition("\n")[2]))
+    cause = _read_cause(stderr)
     hint = "check that `kubectl api-resources` works, or choose another `--context`"
-    if "(Forbidden)" in stderr:
+    if _FORBIDDEN in stderr:
         hint = "bind your account to the ClusterRole in `kustomize/cluster-reader`"
     return RenderError(f"cannot read the cluster: {cause} ({Reason.SOURCE_UNREADABLE})", hint)

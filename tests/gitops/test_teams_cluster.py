@@ -134,10 +134,10 @@ def test_login_plugin_can_prompt(cluster: Cluster, tmp_path: Path, capfd: pytest
     assert "Enter WXYZ" in capfd.readouterr().err
 
 
-def test_project_that_renders_no_objects_is_an_error(cluster: Cluster, repo: Repository) -> None:
-    edit(repo.path / "kagent-render.yaml", "ateapi/v1", "kagent/v1")
+def test_project_of_kagent_0x_is_an_error(cluster: Cluster, repo: Repository) -> None:
+    edit(repo.path / "kagent-render.yaml", "ateapi/v1", "kagent/v0")
     result = audit(cluster, repo.path)
-    assert (result.status, "compares rendered objects" in result.err) == (2, True)
+    assert (result.status, "`--cluster` needs the target" in result.err) == (2, True)
 
 
 def test_only_the_chosen_project_counts(cluster: Cluster, tmp_path: Path) -> None:

@@ -14,7 +14,7 @@ from jinja2 import Environment, PackageLoader, StrictUndefined
 from kagent_render.review.model import Review
 from kagent_render.review.report.lines import format_diff, one_line, patch_lines, split_long, split_words
 from kagent_render.review.report.links import explain_rule
-from kagent_render.review.report.scope import UNCOVERED_HEADING, format_footer
+from kagent_render.review.report.scope import format_footer, introduce_uncovered
 from kagent_render.review.report.verdict import format_verdict
 from kagent_render.review.worddiff import mark_changed_words
 
@@ -43,7 +43,7 @@ def format_html(review: Review) -> str:
         split_long=split_long,
         rules={rule: explain_rule(rule) for rule in review.rules},
         verdict=format_verdict(review),
-        uncovered_heading=UNCOVERED_HEADING,
+        uncovered_heading=introduce_uncovered(review),
         blocks=review.blocks,
         footer=format_footer(review),
     )

@@ -6,14 +6,18 @@ from typing import Final
 
 from kagent_render.review.model import Review
 
-UNCOVERED_HEADING: Final = (
-    "Not reviewed: these files changed and may concern the agents, but no lock covers them"
-)
 _MAX_UNCOVERED: Final = 20
 
 
+def introduce_uncovered(review: Review) -> str:
+    """Return the heading above what a review could not judge."""
+    if review.is_of_cluster:
+        return "Not compared: these objects may have changed in the cluster"
+    return "Not reviewed: these files changed and may concern the agents, but no lock covers them"
+
+
 def list_uncovered(review: Review) -> list[str]:
-    """Return the lines below `UNCOVERED_HEADING`."""
+    """Return the lines below that heading."""
     paths = list(review.uncovered)
     if len(paths) <= _MAX_UNCOVERED + 1 or review.is_verbose:
         return paths

@@ -1,0 +1,1 @@
+"""Compare a live cluster with Git, for `diff --cluster`. Start with `diff.py`."""
