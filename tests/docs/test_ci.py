@@ -34,7 +34,8 @@ def _workflows() -> list[Any]:
 
 
 def test_lists_shipped_hooks() -> None:
-    texts = [block.text for block in code_blocks(_PAGE) if block.path == ".pre-commit-config.yaml"]
+    blocks = code_blocks(read_page("docs/tutorial.md") + _PAGE)
+    texts = [block.text for block in blocks if block.path == ".pre-commit-config.yaml"]
     local, configured = (yaml.safe_load(text)["repos"][0]["hooks"] for text in texts)
     assert {(hook["id"], hook["entry"]) for hook in local} <= {(hook["id"], hook["entry"]) for hook in _HOOKS}
     shipped = [hook["id"] for hook in _HOOKS]

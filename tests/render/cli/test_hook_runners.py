@@ -62,7 +62,7 @@ def test_hooks_work_in_a_subdirectory(tmp_path: Path, runner: str) -> None:
     (tmp_path / "ai").mkdir()
     if runner == "prek":
         (tmp_path / ".pre-commit-config.yaml").write_text("repos: []\n")
-        config = yaml.safe_load(_find_snippet("docs/guides/hook.md", "repo: local"))
+        config = yaml.safe_load(_find_snippet("docs/tutorial.md", "repo: local"))
         hooks = config["repos"][0]["hooks"]
         hooks.append(hooks[0] | {"id": "risk", "name": "risk", "entry": _RISK_COMMAND})
         (tmp_path / "ai/.pre-commit-config.yaml").write_text(yaml.safe_dump(config))
