@@ -8,9 +8,9 @@ helpers compare the two first, so that we never suspend or delete an actor that 
 from __future__ import annotations
 
 import json
-from collections.abc import Iterator
-from contextlib import contextmanager
-from functools import lru_cache
+from collections.abc import Callable, Iterator
+from contextlib import AbstractContextManager, contextmanager
+from functools import lru_cache, partial
 from typing import Final
 
 from kagent_apply.backends.container import read_container
@@ -23,7 +23,14 @@ from kagent_apply.backends.driver import (
     compare_actor,
 )
 from kagent_apply.model.errors import ActorGoneError, TemplateNotReadyError
-from kagent_apply.model.instance import AgentName, Instance, Member, PreparedRevision, instance_name
+from kagent_apply.model.instance import (
+    AgentName,
+    Instance,
+    Member,
+    PreparedMember,
+    PreparedRevision,
+    instance_name,
+)
 from kagent_apply.store.sql import SqlStore
 
 _READ_SECONDS: Final = 60.0
@@ -65,20 +72,33 @@ class InstanceActors:
                 self.driver.suspend(actor, self.timeout)
         delete_spare(self.driver, instance, instance.member(path), self.timeout)
 
-    @contextmanager
-    def restoring_templates(self, instance: Instance) -> Iterator[None]:
+    def restoring_templates(self, instance: Instance) -> AbstractContextManager[None]:
         """Have an instance's ActorTemplates created again if the block misses one. The caller retries."""
-        try:
-            yield
-        except TemplateNotReadyError:
-            self.driver.prepare(self.revision(instance.agent, instance.revision), self.timeout)
-            raise
+        read_revision = partial(self.revision, instance.agent, instance.revision)
+        return restoring_templates(self.driver, read_revision, self.timeout)
 
     def _read_revision(self, agent: AgentName, digest: str) -> PreparedRevision:
         revision = self.store.revision(agent, digest)
         if revision is None:
             raise ActorGoneError("the instance was deleted", "create a new instance")
         return revision
+
+
+@contextmanager
+def restoring_templates(
+    driver: ActorDriver, read_revision: Callable[[], PreparedRevision], timeout: float
+) -> Iterator[None]:
+    """Create a revision's ActorTemplates again if the block fails for lack of one, for the next attempt."""
+    try:
+        yield
+    except TemplateNotReadyError:
+        driver.prepare(read_revision(), timeout)
+        raise
+
+
+def can_catch_up(member: PreparedMember) -> bool:
+    """Return whether a new actor can get the member's conversation from the store."""
+    return read_container(member.manifest).runs_kagent_runtime
 
 
 def find_own_actor(driver: ActorDriver, instance: Instance, member: Member) -> ObservedActor | None:

@@ -9,13 +9,9 @@ from typing import Final
 from kagent_render.common.diagnostics.model import Diagnostic, Severity
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.formats.fields import get_field
-from kagent_render.common.urls import parse_url
-from kagent_render.compiler.model.env import Provenance
-from kagent_render.compiler.model.origins import host_problem
-from kagent_render.compiler.targets.kagent_refusals import check_agent_name, refuse
+from kagent_render.compiler.targets.kagent_refusals import check_agent_name, check_workspace, is_ref_name
 from kagent_render.manifests.config import RenderConfig
 from kagent_render.manifests.hub import Agent, Harness, ManifestObject
-from kagent_render.revision.terms import Variant
 
 _COMMIT: Final = re.compile(r"[0-9a-f]{40}|[0-9a-f]{64}", re.IGNORECASE)
 
@@ -27,7 +23,8 @@ def check_controller_fields(
     if config.run_by_controller:
         if agent:
             yield from check_agent_name(agent)
-            yield from _check_workspace(agent, harness)
+            yield from check_workspace(agent, harness)
+            yield from _check_commits(agent)
         return
     if agent and agent.repositories:
         yield _report_unsupported(agent, "workspace", "check out a repository", config)
@@ -48,28 +45,14 @@ def _report_unsupported(owner: ManifestObject, name: str, action: str, config: R
     )
 
 
-def _check_workspace(agent: Agent, harness: Harness) -> Iterator[Diagnostic]:
+def _check_commits(agent: Agent) -> Iterator[Diagnostic]:
     for index, repository in enumerate(agent.repositories):
-        field = Provenance(agent.document, ("spec", "workspace", "repositories", index))
-        if harness.variant is Variant.BYO:
-            yield refuse(field, "a workspace on a `byo` Harness", "remove `workspace`")
-        url = parse_url(repository.url)
-        if url and host_problem(url.host.removesuffix(".")):
-            yield refuse(field.child("url"), "a repository whose host is not a DNS name", "use a DNS name")
-        if not _is_ref_name(repository.ref):
-            yield refuse(field.child("ref"), "a `ref` that Git does not allow", "use the full ID of a commit")
-        elif not _COMMIT.fullmatch(repository.ref):
-            yield field.child("ref").diagnostic(
+        # kagent refuses any other `ref`, which has a warning of its own.
+        if is_ref_name(repository.ref) and not _COMMIT.fullmatch(repository.ref):
+            yield agent.document.diagnostic(
                 Reason.SOURCE_NOT_IMMUTABLE,
+                ("spec", "workspace", "repositories", index, "ref"),
                 "kagent resolves this `ref` at each preparation, so its files can change without a review",
                 hint="use the full ID of a commit",
                 severity=Severity.WARNING,
             )
-
-
-def _is_ref_name(ref: str) -> bool:
-    """Apply the rules of `git check-ref-format` that the schema's pattern does not cover."""
-    for part in ref.split("/"):
-        if not part or part.startswith(".") or part.endswith((".", ".lock")) or ".." in part:
-            return False
-    return True

@@ -109,17 +109,12 @@ def test_only_visible_keys_are_searched_for_credentials(tmp_path: Path) -> None:
         lock_agent(tmp_path, deployment=MOUNT, data=DATA | {"rules": token})
 
 
-@pytest.mark.parametrize(
-    ("rules_before", "rules"), [("a", {Rule.UNREVIEWED}), ("edited", {Rule.UNREVIEWED, Rule.SETTING})]
-)
-def test_upgrade_of_format_1_changes_no_setting(tmp_path: Path, rules_before: str, rules: set[Rule]) -> None:
-    """Format 1 has no annotation about the network, and has the keys that are not mounted."""
+def test_lock_of_format_1_is_compared_as_it_is(tmp_path: Path) -> None:
     plain = lock_agent(tmp_path, deployment=MOUNT)
-    config_maps = {"shared": {"data.other": "b", "data.rules": rules_before}}
-    old = PlatformAgentLock(plain.ref, {**plain.spec, "format": 1, "configMaps": config_maps})
+    old = PlatformAgentLock(plain.ref, {**plain.spec, "format": 1})
+    assert judge(old, plain) == {Rule.UNREVIEWED}
     annotated = lock_agent(tmp_path, {f"{GROUP}/custom-egress-cidrs": "10.0.0.0/8"}, MOUNT)
-    new = PlatformAgentLock(annotated.ref, {**annotated.spec, "format": 2})
-    assert judge(old, new) == rules
+    assert judge(old, annotated) == {Rule.UNREVIEWED, Rule.SETTING}
 
 
 def test_more_replicas_need_approval(tmp_path: Path) -> None:
