@@ -12,6 +12,7 @@ from typing import Final
 from sqlalchemy import Connection, bindparam, delete, exists, insert, select
 
 from kagent_apply.model.instance import AgentName, PreparedRevision
+from kagent_apply.store import stops
 from kagent_apply.store.queries import InsertIfAbsent
 from kagent_apply.store.schema import (
     CHECKPOINT,
@@ -53,6 +54,7 @@ def ensure_revision(connection: Connection, revision: PreparedRevision) -> None:
     while connection.execute(_LOCK_REVISION_SHARED, parameters).first() is None:
         if _INSERT_REVISION.execute(connection, revision_values(revision)):
             connection.execute(_INSERT_MEMBERS, prepared_member_values(revision))
+            stops.withdraw_if_stopped(connection, revision)
             break
     _ensure_skills(connection, revision)
 

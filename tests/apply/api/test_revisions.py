@@ -19,6 +19,10 @@ FIELDS = {
     "ListNamespacesResponse": "namespaces=1",
     "UpdateInstanceRequest": "namespace=1 agent_instance_id=2 dry_run=3",
     "UpdateInstanceResponse": "previous_revision=1 revision=2",
+    "StopAgentRequest": "namespace=1 agent_template=2",
+    "StopAgentResponse": "agents=1",
+    "UndoStopRequest": "namespace=1 agent_template=2",
+    "UndoStopResponse": "",
 }
 
 
@@ -36,4 +40,6 @@ def test_service_methods() -> None:
         "ListRevisions",
         "ListNamespaces",
         "UpdateInstance",
+        "StopAgent",
+        "UndoStop",
     ]

@@ -4,6 +4,7 @@ A message is `KIND NAME SECONDS`. The agent thinks for that long, and then:
 
 - `say` only replies;
 - `write` calls a tool;
+- `loop` calls a tool and thinks again, until its task is canceled;
 - `pay` calls a tool, if the user approves;
 - `delegate` has its Dedicated sub-agent do the thinking and call the tool.
 """
@@ -59,6 +60,10 @@ class ScriptedEngine:
         turn.write("done ")
         if kind == "delegate":
             await self._delegate(turn, name, seconds)
+        elif kind == "loop":
+            while turn.directory.exists():
+                self.tool_calls.append((name, time.monotonic()))
+                await asyncio.sleep(float(seconds))
         else:
             await asyncio.sleep(float(seconds))
             is_alive = turn.directory.exists()  # A real sandbox's process stops when it is suspended.

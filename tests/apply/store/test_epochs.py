@@ -73,7 +73,7 @@ def test_only_earlier_revisions_of_that_very_agent_are_withdrawn(store: SqlStore
     assert epochs.record({AGENT: 2}) == {AGENT: 1}
     assert epochs.record({AGENT: 2}) == {}
     epochs.record({AGENT: 1})  # A replica lags.
-    assert epochs.list_highest() == epochs.list_unfinished() == {AGENT: 2}
+    assert epochs.read_epochs().highest == epochs.list_unfinished() == {AGENT: 2}
     epochs.cancel_tasks(AGENT, 2)
     assert not epochs.list_unfinished()
 

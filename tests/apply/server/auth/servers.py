@@ -176,6 +176,7 @@ class Server:
             "SELECT id, creator, state, revision, blocked, used_at FROM instance ORDER BY id",
             "SELECT id, stop, ended_at FROM task ORDER BY id",
             "SELECT id FROM checkpoint WHERE state = 'ready' ORDER BY id",
+            "SELECT namespace, harness, agent_template, epoch FROM agent_epoch ORDER BY 1, 2, 3, 4",
         ):
             rows.append(self._database.execute(query).fetchall())
         return rows

@@ -60,6 +60,7 @@ class Who(NamedTuple):
 ANYONE = Who("OK", "OK", "OK", "OK")
 USERS = Who("UNAUTHENTICATED", "OK", "OK", "OK")
 OPERATORS = Who("UNAUTHENTICATED", "NOT_FOUND", "OK", "OK")
+ONLY_OPERATORS = Who("UNAUTHENTICATED", "NOT_ALLOWED", "OK", "NOT_ALLOWED")
 ONLY_OWNER = Who("UNAUTHENTICATED", "NOT_FOUND", "NOT_FOUND", "OK")
 NO_PUSH = Who("UNAUTHENTICATED", "PUSH_NOT_SUPPORTED", "PUSH_NOT_SUPPORTED", "PUSH_NOT_SUPPORTED")
 APPROVERS = Who("UNAUTHENTICATED", "NOT_ALLOWED", "NOT_ALLOWED", "NOT_ALLOWED")
@@ -117,6 +118,8 @@ RULES = {
     "RevisionService/ListRevisions": Rule(Verb.LIST, USERS, limited=Limited.ALWAYS),
     "RevisionService/ListNamespaces": Rule(None, USERS),  # It leaves out what the caller may not list.
     "RevisionService/UpdateInstance": Rule(Verb.UPDATE, OPERATORS),
+    "RevisionService/StopAgent": Rule(Verb.UPDATE, ONLY_OPERATORS),
+    "RevisionService/UndoStop": Rule(Verb.UPDATE, ONLY_OPERATORS),
     # Neither `*` nor `all-creators` grants this verb. `test_approvers.py` tests those who have it.
     "ApprovalService/ListApprovals": Rule(Verb.APPROVE, APPROVERS),
     "ApprovalService/DecideApproval": Rule(Verb.APPROVE, APPROVERS),
@@ -139,6 +142,8 @@ RULES = {
 
 _ENDLESS_TEXT = f"{PRIVATE_TEXT}, and never finish"
 _REFUND_TEXT = f"{PRIVATE_TEXT}, and ask for approval"
+_UNUSED_AGENT = "incident-researcher"
+"""No other test creates an instance of this agent, or of its parent."""
 
 
 class Scene:
@@ -283,7 +288,9 @@ def test_method_needs_its_verb_in_its_namespace(scene: Scene, name: str) -> None
             assert named & {AGENT, scene.shared.instance, scene.shared.checkpoint}, route
 
 
-FOR_CREATORS = [name for name, rule in RULES.items() if rule.verb in WILDCARD_VERBS]
+FOR_CREATORS = [
+    name for name, rule in RULES.items() if rule.verb in WILDCARD_VERBS and rule.who != ONLY_OPERATORS
+]
 
 
 @pytest.mark.parametrize("name", FOR_CREATORS)
@@ -438,6 +445,18 @@ def test_operator_reaches_as_much_of_an_end_user_as_of_a_subject(end_users_scene
             if rule.choose_who(route) == OPERATORS:
                 record = scene.server.read_audit()[-1]
                 assert (record["owner"], record["ownerEndUser"]) == (OWNER, _END_USER), route
+
+
+def test_only_an_operator_of_the_namespace_stops_an_agent_or_undoes_that(scene: Scene) -> None:
+    for name in "RevisionService/StopAgent", "RevisionService/UndoStop":
+        route = Route(scene.methods[name])
+        # The other user is an operator in the namespace `other`.
+        refused = scene.try_in_vain(scene.server.users[OTHER], route, Target(), agent_template=_UNUSED_AGENT)
+        assert refused.outcome == RULES[name].who.other_user
+        scene.server.read_audit()
+        assert scene.call(OPERATOR, name, Target(), agent_template=_UNUSED_AGENT).outcome == "OK"
+        (record,) = scene.server.read_audit()
+        assert (record["call"], record["subject"], record["target"]) == (name, OPERATOR, _UNUSED_AGENT)
 
 
 def test_dry_run_reaches_no_instance_of_another_user(scene: Scene) -> None:
