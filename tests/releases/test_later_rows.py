@@ -138,8 +138,8 @@ def test_unknown_keys_are_kept(installation: Installation) -> None:
     with installation.serve():
         refusals = _call_everything(installation, "another")
     # By then, CreateAgentInstance has used the fork's request ID, and the task to cancel has ended.
-    # The default policy lets nobody approve.
-    expected = {"ForkAgentInstance", "CancelTask", "ListApprovals", "DecideApproval"}
+    # The default policy lets nobody approve, and has no operators.
+    expected = {"ForkAgentInstance", "CancelTask", "ListApprovals", "DecideApproval", "StopAgent", "UndoStop"}
     assert {name for name in refusals if "Push" not in name} == expected
     kept = "json_extract(members, '$[0].progress', '$[0].zone', '$[0].source.size')"
     assert _execute(installation, f"SELECT {kept} FROM instance WHERE request_id = 'frozen'") == [

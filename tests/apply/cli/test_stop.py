@@ -3,9 +3,12 @@
 from __future__ import annotations
 
 from pathlib import Path
+from unittest.mock import patch
 
 import pytest
 
+from kagent_apply.instances.service import Operations
+from kagent_apply.model.instance import Instance, PreparedRevision
 from tests.apply.cli.calling import call
 from tests.apply.cli.real_server import get_probe
 from tests.apply.cli.service import serving
@@ -25,6 +28,7 @@ def test_stop_is_visible_and_loses_no_history(tmp_path: Path, url: str) -> None:
         parent = service.create("coordinator")
         assert service.call("owner", "send", parent, "gooseberry").status == 0
 
+        assert "ask an operator" in service.call("owner", "stop", REVIEWER).err
         stopped = service.call("operator", "stop", "incident-reviewer")
         assert stopped.out == f"stopped: {NAMESPACE}/incident-coordinator, {REVIEWER}\n"
         problem = f"an operator has stopped `{REVIEWER}`"
@@ -41,6 +45,22 @@ def test_stop_is_visible_and_loses_no_history(tmp_path: Path, url: str) -> None:
         assert service.call("owner", "send", parent, "hello").status == 0
         assert "gooseberry" in service.call("owner", "tasks", parent).out
         assert "\nkagent_apply_stopped_agents 0.0" in get_probe(service.probes, "/metrics")[1]
+
+
+def test_message_that_an_undoing_overtakes_is_answered(tmp_path: Path) -> None:
+    plan_update = Operations.plan_update
+    with serving(tmp_path) as service:
+        instance = service.create("reviewer")
+        service.call("operator", "stop", REVIEWER)
+
+        def undo_and_plan(operations: Operations, withdrawn: Instance) -> PreparedRevision | None:
+            service.call("operator", "stop", REVIEWER, "--undo")
+            wait_until(lambda: not service.call("owner", "get", instance).out.count("withdrawn"))
+            return plan_update(operations, withdrawn)
+
+        with patch.object(Operations, "plan_update", undo_and_plan):
+            sent = service.call("owner", "send", instance, "hello")
+        assert (sent.status, sent.err) == (0, "")
 
 
 @pytest.mark.parametrize("name", ["clerk", "shop/runtime/clerk"])

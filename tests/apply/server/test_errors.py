@@ -31,6 +31,8 @@ VALID: dict[str, dict[str, Any]] = {
     "ListRevisions": {"namespace": "payments"},
     "ListNamespaces": {},
     "UpdateInstance": NAME,
+    "StopAgent": {"namespace": "payments", "agent_template": "triage"},
+    "UndoStop": {"namespace": "payments", "agent_template": "triage"},
 }
 INVALID: list[tuple[str, dict[str, Any], list[str]]] = [
     ("CreateAgentInstance", {}, ["namespace", "harness", "agent_template", "request_id"]),
@@ -50,6 +52,8 @@ INVALID: list[tuple[str, dict[str, Any], list[str]]] = [
     ("DeleteAgentInstance", {}, ["namespace", "agent_instance_id"]),
     ("ListRevisions", {"namespace": "a/b"}, ["namespace"]),
     ("ListRevisions", {"page": {"limit": 101}}, ["page.limit"]),
+    ("StopAgent", {}, ["namespace", "agent_template"]),
+    ("UndoStop", {"namespace": "payments", "agent_template": "a/b"}, ["agent_template"]),
 ]
 
 
