@@ -81,6 +81,7 @@ def format_instances(
         "CREATOR",
         "END-USER",
         "AGE",
+        "USED",
         "NOTE",
     )
     headers = [header for header in columns if is_shown.get(header, True)]
@@ -97,13 +98,14 @@ def format_instances(
             "CREATOR": Cell(instance.creator),
             "END-USER": Cell(instance.end_user or "-"),
             "AGE": Cell(format_age(instance.created_at, now)),
+            "USED": Cell(format_age(instance.used_at, now) if instance.HasField("used_at") else "-"),
             "NOTE": Cell((notes or {}).get(instance.id, ""), "yellow"),
         }
         rows.append([cells[header] for header in headers])
     # `format_table` drops these columns in order, if it has to. The revision matters more than a whole ID,
     # but less than names that can be told apart.
-    optional = ("HARNESS", "AGE", "REVISION")
-    if screen.width and measure_table(headers, rows, without=("HARNESS", "AGE")) > screen.width:
+    optional = ("HARNESS", "AGE", "USED", "REVISION")
+    if screen.width and measure_table(headers, rows, without=("HARNESS", "AGE", "USED")) > screen.width:
         position = headers.index("ID")
         for row in rows:
             row[position] = Cell(row[position].text[-_SHORT_ID_LENGTH:])
@@ -134,6 +136,7 @@ def format_instance(instance: api.AgentInstance, now: datetime, screen: Screen) 
             *label_lines,
             ("created", Cell(format_time(instance.created_at, now))),
             ("updated", Cell(format_time(instance.updated_at, now))),
+            ("used", Cell(format_time(instance.used_at, now) if instance.HasField("used_at") else "")),
         ],
         screen,
     )

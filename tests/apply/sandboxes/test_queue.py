@@ -13,7 +13,10 @@ from kagent_apply.sandboxes.queue import Purpose, Stage, Ticket, WorkerQueue
 
 @dataclass
 class Simulation:
-    """A pool whose starts take no time. No worker can run the revision `unfit`."""
+    """A pool whose starts take no time. No worker can run the revision `unfit`.
+
+    A caller such as `portal+ann` is an application's end user.
+    """
 
     workers: int
     queue: WorkerQueue = field(default_factory=WorkerQueue)
@@ -25,7 +28,9 @@ class Simulation:
         self, caller: str, size: int = 1, revision: str = "", purpose: Purpose = Purpose.NEW_TURN
     ) -> Ticket:
         self.now += 0.001
-        return Ticket(caller, purpose, lambda: None, revision or f"size {size}", size, self.now)
+        subject, _, end_user = caller.partition("+")
+        revision = revision or f"size {size}"
+        return Ticket(subject, purpose, lambda: None, revision, size, self.now, end_user or None)
 
     def send(self, caller: str, size: int = 1, revision: str = "", count: int = 1) -> Ticket:
         for _ in range(count):
@@ -55,7 +60,7 @@ class Simulation:
         self.now += 1
         self.queue.leave(next(ticket for ticket in self.started if ticket.stage is Stage.RUNNING), self.now)
         self.wait(0)
-        return [ticket.caller for ticket in self.started[before:]]
+        return [ticket.end_user or ticket.caller for ticket in self.started[before:]]
 
 
 @pytest.mark.parametrize("workers", [1, 4])
@@ -82,6 +87,35 @@ def test_more_callers_than_workers_take_turns() -> None:
     for caller in "abc":
         pool.send(caller, count=5)
     assert "".join(pool.finish_oldest()[0] for _ in range(6)) == "bcabca"
+
+
+@pytest.mark.parametrize("workers", [1, 4])
+def test_another_end_user_gets_the_applications_next_worker(workers: int) -> None:
+    pool = Simulation(workers)
+    pool.send("portal+greedy", count=20)
+    pool.send("portal+ann")
+    assert pool.finish_oldest() == ["ann"]
+
+
+def test_end_user_with_fewer_running_turns_overtakes_an_older_message() -> None:
+    pool = Simulation(4)
+    for user in "other", "many", "many", "few", "many", "few":
+        pool.send(f"portal+{user}")
+    assert pool.finish_oldest() == ["few"]
+
+
+def test_end_users_take_turns_within_the_share_of_their_application() -> None:
+    pool = Simulation(1)
+    for caller in "portal+a", "portal+b", "portal+c", "x":
+        pool.send(caller, count=5)
+    assert "".join(pool.finish_oldest()[0] for _ in range(8)) == "xbxcxaxb"
+
+
+@pytest.mark.parametrize(("waiter", "keeps_worker"), [("portal+other", False), ("portal+chatty", True)])
+def test_awake_instance_gives_way_to_another_end_user(waiter: str, keeps_worker: bool) -> None:
+    pool = Simulation(0)
+    pool.send(waiter)
+    assert pool.queue.admit(pool.ticket("portal+chatty"), is_awake=True, now=pool.now) is keeps_worker
 
 
 def test_each_freed_worker_wakes_one_ticket() -> None:

@@ -46,7 +46,8 @@ def to_dict(message: Any) -> Any:
 
 def test_get_returns_all_fields(fakes: Fakes, client: Client) -> None:
     fakes.store.rows = {uuid(1): instance()}
-    assert to_dict(client.call("GetAgentInstance", **NAME).message) == {"agent_instance": READY}
+    expected = READY | {"used_at": READY["updated_at"]}
+    assert to_dict(client.call("GetAgentInstance", **NAME).message) == {"agent_instance": expected}
 
 
 def test_instance_id_is_normalized(fakes: Fakes, client: Client) -> None:

@@ -42,12 +42,21 @@ def once_subscribed(monkeypatch: pytest.MonkeyPatch, act: Callable[[], object]) 
     monkeypatch.setattr(Client, "wait_for_decision", wait)
 
 
-def answer_prompt(company: Company, task: Task, ask: Callable[[Sequence[ToolCall]], list[Decision]]) -> Task:
+Ask = Callable[[Sequence[ToolCall]], list[Decision]]
+
+
+def never_asked(calls: Sequence[ToolCall]) -> list[Decision]:
+    raise AssertionError(f"the user was asked about {calls}")
+
+
+def answer_prompt(company: Company, task: Task, ask: Ask, ask_own: Ask = never_asked) -> Task:
+    """Answer with `ask` whether to wait for an approver, and with `ask_own` whether to approve a call."""
     terminal = Terminal(company.client("rep"), NAMESPACE, task.context_id, Screen(width=None, color=False))
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr("sys.stdin.isatty", lambda: True)
         patch.setattr("sys.stderr.isatty", lambda: True)
-        patch.setattr("kagent_apply.cli.approvals.ask", ask)
+        patch.setattr("kagent_apply.cli.approvals.ask", ask_own)
+        patch.setattr("kagent_apply.cli.approvals.ask_to_wait", ask)
         return terminal.ask_user(task)
 
 
@@ -70,17 +79,38 @@ def test_prompt_waits_instead_of_asking_again(
     assert capsys.readouterr().out == "refund=False too much\n"
 
 
-@pytest.mark.usefixtures("task")
+def test_prompt_offers_an_excepted_call_only_after_a_denial_of_the_others(
+    company: Company, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    rules = [rule("*", subjects=["rep"]), rule("approve", subjects=["lead"])]
+    company.set_policy(*rules, requireApprover=[{"namespaces": [NAMESPACE], "exceptTools": ["email"]}])
+
+    def deny(calls: Sequence[ToolCall]) -> list[Decision]:
+        return [Decision(call, False) for call in calls]
+
+    answer_prompt(company, company.start("rep", "call refund email"), deny, approve)
+    assert capsys.readouterr().out == "refund=False email=True\n"
+
+    batch = company.start("rep", "call refund email")
+    once_subscribed(monkeypatch, lambda: sign(company, batch))
+    company.read_audit()
+    answer_prompt(company, batch, approve)
+    assert capsys.readouterr().out == "refund=True email=True\n"
+    assert "PERMISSION_DENIED" not in [line.get("status") for line in company.read_audit()]
+
+
 def test_prompt_asks_again_if_a_denial_was_not_recorded(
     company: Company, capsys: pytest.CaptureFixture[str]
 ) -> None:
+    company.set_policy(rule("*", subjects=["rep"]))
     batch = company.start("rep", "call refund email")
+    company.set_policy(rule("*", subjects=["rep"]), requireApprover=[{"namespaces": [NAMESPACE]}])
     answers = iter([(True, False), (False, False)])
 
     def ask(calls: Sequence[ToolCall]) -> list[Decision]:
         return [Decision(call, approved) for call, approved in zip(calls, next(answers), strict=True)]
 
-    assert answer_prompt(company, batch, ask).status.state == TASK_STATE_COMPLETED
+    assert answer_prompt(company, batch, never_asked, ask).status.state == TASK_STATE_COMPLETED
     shown = capsys.readouterr()
     assert shown.out == "refund=False email=False\n"
     assert "not even its denials" in shown.err

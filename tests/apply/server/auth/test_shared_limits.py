@@ -1,0 +1,137 @@
+"""Test how an application's end users share its limits, and what gets through above them."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import ExitStack, closing, suppress
+from pathlib import Path
+from typing import Any, NamedTuple
+
+import pytest
+from a2a.types.a2a_pb2 import Task
+from google.protobuf.json_format import MessageToDict
+
+from kagent_apply.api.gitops.v1alpha1.approvals_pb2 import DecideApprovalRequest
+from kagent_apply.model.errors import RpcReason
+from kagent_runtime.protocol.approvals import Decision, answer_message, pending_calls
+from tests.apply.revisions.harness import NAMESPACE
+from tests.apply.server.a2a_calls import BINDINGS, Caller, RejectedError, message
+from tests.apply.server.auth.company import AGENT, Company, open_company, rule
+from tests.polling import wait_until
+
+RULES = (rule("*", subjects=["portal"], endUsers=["*"]), rule("* approve", subjects=["lead"]))
+REQUIRED = [{"namespaces": [NAMESPACE], "exceptTools": ["email"]}]
+LIMIT = 2
+
+
+def open_stream(stack: ExitStack, caller: Caller, method: str, **params: Any) -> None:
+    next(stack.enter_context(closing(caller.stream(method, **params))))
+
+
+def build_answer(task: Task, *approved: str) -> dict[str, Any]:
+    answer = answer_message([Decision(call, call.name in approved) for call in pending_calls(task.status)])
+    answer.task_id = task.id
+    return MessageToDict(answer)
+
+
+class FullServer(NamedTuple):
+    """A server on which `portal` and `lead` have no request or task left. Ann's tasks wait for approval."""
+
+    company: Company
+    waiting: list[Task]
+
+
+@pytest.fixture(scope="module")
+def full(tmp_path_factory: pytest.TempPathFactory) -> Iterator[FullServer]:
+    directory = tmp_path_factory.mktemp("full")
+    with open_company(directory, max_rpcs_per_caller=LIMIT) as company, ExitStack() as streams:
+        company.set_policy(*RULES, requireApprover=REQUIRED)
+        waiting = [company.start("portal+ann", "call refund email") for _ in range(3 * len(BINDINGS) + 2)]
+        for who in "portal+u1", "portal+u2", "lead", "lead":
+            caller = company.caller(who, "GRPC", AGENT)
+            open_stream(streams, caller, "SendStreamingMessage", message=message("hold"))
+        yield FullServer(company, waiting)
+        assert company.ran == []
+
+
+@pytest.mark.parametrize("binding", BINDINGS)
+def test_only_a_whole_denial_gets_through_above_the_limits(full: FullServer, binding: str) -> None:
+    task = full.waiting.pop()
+    ann = full.company.caller("portal+ann", binding, AGENT)
+    too_large = build_answer(task) | {"parts": [{"text": "ü" * 40_000}]}
+    assert ann.reason("ListTasks") == "LIMIT_EXCEEDED"
+    for refused in message("deny"), build_answer(task, "email"), too_large:
+        assert ann.reason("SendMessage", message=refused) == "LIMIT_EXCEEDED"
+
+    denial = build_answer(task)
+    for _ in range(2):  # A retry gets the same task.
+        denied = ann.call("SendMessage", message=denial)["task"]
+        assert (denied["id"], denied["status"]["state"]) == (task.id, "TASK_STATE_COMPLETED")
+    # Nothing waits any more, so this text would start a task.
+    late = message("deny") | {"contextId": task.context_id}
+    assert ann.reason("SendMessage", message=late) == "LIMIT_EXCEEDED"
+
+
+@pytest.mark.parametrize("binding", BINDINGS)
+def test_streamed_denial_in_plain_text_gets_through(full: FullServer, binding: str) -> None:
+    task = full.waiting.pop()
+    ann = full.company.caller("portal+ann", binding, task.context_id)
+    *_, last = ann.stream("SendStreamingMessage", message=message("deny") | {"contextId": task.context_id})
+    assert last["statusUpdate"]["status"]["state"] == "TASK_STATE_COMPLETED"
+
+
+@pytest.mark.parametrize("binding", BINDINGS)
+def test_cancellation_gets_through(full: FullServer, binding: str) -> None:
+    canceled = full.company.caller("portal+ann", binding, AGENT).call("CancelTask", id=full.waiting.pop().id)
+    assert canceled["status"]["state"] == "TASK_STATE_CANCELED"
+
+
+@pytest.mark.parametrize(("approved", "status"), [(True, "RESOURCE_EXHAUSTED"), (False, "OK")])
+def test_approver_can_only_deny_above_the_limits(full: FullServer, approved: bool, status: str) -> None:
+    task = full.waiting.pop()
+    request = DecideApprovalRequest(namespace=NAMESPACE, agent_instance_id=task.context_id, request_id="1")
+    for call in pending_calls(task.status):
+        request.decisions.add(call_id=call.id, approved=approved)
+    lead = full.company.caller("lead", "GRPC", AGENT)
+    with lead.open_channel() as channel:  # Our own client would retry.
+        decide = channel.unary_unary("/kagent.gitops.v1alpha1.ApprovalService/DecideApproval")
+        outcome = decide.future(request.SerializeToString(), metadata=tuple(lead.headers.items()))
+        assert outcome.code().name == status
+
+
+def test_end_user_gets_half_of_the_unfinished_tasks(tmp_path: Path) -> None:
+    options = {"configuration": {"returnImmediately": True}}
+    with open_company(tmp_path, max_rpcs_per_caller=4) as company:
+        company.set_policy(*RULES, requireApprover=REQUIRED)
+        greedy = company.caller("portal+greedy", "GRPC", AGENT)
+        for _ in range(2):
+            greedy.call("SendMessage", message=message("hold"), **options)
+        assert greedy.reason("SendMessage", message=message("hold"), **options) == "LIMIT_EXCEEDED"
+        assert company.caller("portal+ann", "GRPC", AGENT).call("SendMessage", message=message("Hi"))["task"]
+
+
+def test_waiting_subscriptions_have_their_own_limit(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("kagent_apply.server.a2a._SUBSCRIPTION_REQUEST_SECONDS", 0)
+    with open_company(tmp_path, max_rpcs_per_caller=LIMIT) as company, ExitStack() as streams:
+        company.set_policy(*RULES, requireApprover=REQUIRED)
+        tasks = {user: company.start(f"portal+{user}", "call refund") for user in "abc"}
+
+        def subscribe(user: str) -> str:
+            try:
+                caller = company.caller(f"portal+{user}", "JSONRPC", AGENT)
+                open_stream(streams, caller, "SubscribeToTask", id=tasks[user].id)
+            except RejectedError as error:
+                return str(error)
+            return "OK"
+
+        def is_answered(user: str) -> bool:
+            with suppress(RejectedError):
+                company.caller(f"portal+{user}", "GRPC", AGENT).call("SendMessage", message=message("Hi"))
+                return True
+            return False
+
+        limited = RpcReason.LIMIT_EXCEEDED
+        assert [subscribe(user) for user in "aabc"] == ["OK", limited, "OK", limited]
+        wait_until(lambda: is_answered("a") and is_answered("c"))
+        streams.close()
+        wait_until(lambda: subscribe("c") == "OK")
