@@ -22,7 +22,7 @@ INSTANCES = {
     "Failure": "reason=1 message=2",
     "AgentInstance": "id=1 namespace=2 creator=3 harness=4 agent_template=5 prepared_revision=6"
     " a2a_authority=7 state=8 operation=9 failure=10 created_at=11 updated_at=12 labels=13"
-    " activity=1000 withdrawn=1001 end_user=1002",
+    " activity=1000 withdrawn=1001 end_user=1002 used_at=1003",
     "CreateAgentInstanceRequest": "namespace=1 harness=2 agent_template=3 request_id=4",
     "CreateAgentInstanceResponse": _REPLY,
     "GetAgentInstanceRequest": _IDENTITY,

@@ -33,21 +33,25 @@ AGE = timedelta(hours=3, minutes=20)
 
 
 def store_instances(fakes: Fakes, *kept: Any) -> None:
-    """Store instances that were created three hours ago."""
-    fakes.store.rows = {result.id: replace(result, created_at=datetime.now(UTC) - AGE) for result in kept}
+    """Store instances that were created and last used three hours ago."""
+    then = datetime.now(UTC) - AGE
+    fakes.store.rows = {result.id: replace(result, created_at=then, used_at=then) for result in kept}
 
 
 def test_list_prints_table(fakes: Fakes) -> None:
     store_instances(fakes, instance(1), instance(2, State.FAILED), instance(3, creator="bob"))
     fakes.revisions.listed = [PairStatus(instance().agent, instance().revision, "", "")]
     assert call("list", *IN).out == (
-        "ID                                    HARNESS         AGENT   REVISION      STATE   ACTIVITY  AGE\n"
-        "00000000-0000-4000-8000-000000000001  python-runtime  triage  000000000000  READY   paused    3h\n"
-        "00000000-0000-4000-8000-000000000002  python-runtime  triage  000000000000  FAILED  -         3h\n"
+        "ID                                    HARNESS         AGENT   REVISION      STATE   ACTIVITY"
+        "  AGE  USED\n"
+        "00000000-0000-4000-8000-000000000001  python-runtime  triage  000000000000  READY   paused  "
+        "  3h   3h\n"
+        "00000000-0000-4000-8000-000000000002  python-runtime  triage  000000000000  FAILED  -       "
+        "  3h   3h\n"
     )
     assert call("list", *IN, "--all-creators").out.splitlines()[3] == (
         "00000000-0000-4000-8000-000000000003  python-runtime  triage  000000000000"
-        "  READY   paused    bob      3h"
+        "  READY   paused    bob      3h   3h"
     )
 
 

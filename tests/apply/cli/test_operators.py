@@ -47,7 +47,7 @@ def test_operator_updates_and_stops_instances_but_cannot_read_them(
         for command in ("get", "suspend", "update", "delete"):
             assert "NOT_FOUND" in service.call("other", command, outdated).err
         for args in (("transcript", outdated), ("send", outdated, "hello")):
-            assert "NOT_FOUND" in service.call("operator", *args).err
+            assert "PERMISSION_DENIED" in service.call("operator", *args).err
 
         update = ("update", "--agent", "incident-coordinator", "--all-creators")
         planned = service.call("operator", *update, "--dry-run", "-o", "json").json

@@ -59,6 +59,7 @@ def make_instance(**labels: str) -> agent_instances_pb2.AgentInstance:
     then = Timestamp()
     then.FromDatetime(NOW - timedelta(minutes=3))
     found.created_at.CopyFrom(then)
+    found.used_at.FromDatetime(NOW - timedelta(minutes=1))
     return found
 
 
@@ -71,6 +72,7 @@ def test_instance_table_fits_80_columns() -> None:
         "SUSPENDED",
         "-",
         "3m",
+        "1m",
     ]
     assert max(map(len, shown.splitlines())) <= 80
 

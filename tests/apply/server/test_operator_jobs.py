@@ -87,11 +87,13 @@ def test_operator_ends_things_without_reading_or_approving(team: Team) -> None:
         _code(bob.delete_checkpoint, checkpoint),
         _code(bob.list_tasks, instance),
         _code(bob.cancel_task, instance, task),
+    } == {"NOT_FOUND"}
+    assert {
         _code(operator.fork, checkpoint),
         _code(operator.create_checkpoint, instance),
         _code(operator.get_turn, instance, task),
         _code(operator.send, instance, "approve", task_id=task),
-    } == {"NOT_FOUND"}
+    } == {"PERMISSION_DENIED"}
 
     (listed,) = operator.list_checkpoints(all_creators=True).checkpoints
     assert (listed.id, listed.creator, listed.agent_template.name) == (checkpoint, "caller-1", "assistant")

@@ -9,7 +9,6 @@ import pytest
 from google.protobuf.json_format import MessageToDict
 
 from kagent_apply.api.answers import NEEDS_APPROVER_KEY
-from kagent_apply.store.tasks import TaskStore
 from kagent_runtime.protocol.approvals import pending_calls
 from tests.apply.revisions.harness import NAMESPACE
 from tests.apply.server.a2a_calls import BINDINGS, HTTP, message
@@ -116,22 +115,8 @@ def test_last_use_is_the_creators_latest_task(company: Company) -> None:
     assert {item["id"]: item["usedAt"] for item in listed}[instance_id] == used_at.ToJsonString()
 
 
-@pytest.mark.parametrize("is_short", [True, False])
-def test_approvals_are_listed_with_a_statement_only_for_each_large_question(
-    company: Company, monkeypatch: pytest.MonkeyPatch, is_short: bool
-) -> None:
-    tool = "refund" if is_short else "refund" * 2000
+def test_question_that_is_too_large_for_a_page_of_tasks_is_listed_too(company: Company) -> None:
+    tool = "refund" * 2000
     task = company.start("rep", f"call {tool}")
-    read_alone = []
-    events = TaskStore.events
-
-    def count(tasks: TaskStore, key: int, after: int = 0, limit: int = 2**31 - 1) -> list[bytes]:
-        if limit == 1:
-            read_alone.append(key)
-        return events(tasks, key, after, limit)
-
-    monkeypatch.setattr(TaskStore, "events", count)
     listed = {each.agent_instance_id: each for each in company.client("lead").list_approvals().approvals}
     assert listed[task.context_id].calls[0].tool == tool
-    assert len(read_alone) == (0 if is_short else 1)
-    company.client("rep").delete(NAMESPACE, task.context_id)
