@@ -88,7 +88,10 @@ def test_create_uses_caller_as_creator(fakes: Fakes, client: Client) -> None:
     )
     ((operation, creator, request, _),) = fakes.operations.calls
     assert (operation, creator, request) == ("create", "bob", CreateRequest(AGENT, "once"))
-    assert to_dict(reply.message)["agent_instance"] == {**READY, "creator": "bob"}
+    assert to_dict(reply.message)["agent_instance"] == READY | {
+        "creator": "bob",
+        "used_at": READY["created_at"],
+    }
 
 
 @pytest.mark.parametrize(

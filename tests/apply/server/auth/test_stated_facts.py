@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from functools import partial
 from typing import Any
 
 import pytest
@@ -10,7 +11,7 @@ from google.protobuf.json_format import MessageToDict
 
 from kagent_apply.api.answers import NEEDS_APPROVER_KEY
 from kagent_runtime.protocol.approvals import pending_calls
-from tests.apply.revisions.harness import NAMESPACE
+from tests.apply.revisions.harness import HARNESS, NAMESPACE
 from tests.apply.server.a2a_calls import BINDINGS, HTTP, message
 from tests.apply.server.auth.company import AGENT, Company, rule
 
@@ -106,10 +107,15 @@ def test_only_an_operator_is_told_that_a_conversation_is_private(company: Compan
 
 
 def test_last_use_is_the_creators_latest_task(company: Company) -> None:
-    instance_id = company.start("portal+ann").context_id
     client = company.client("portal+ann")
+    create = partial(client.create, NAMESPACE, harness=HARNESS, template=AGENT, request_id="used")
+    created = create()
+    assert created.used_at == created.created_at
+    instance_id = created.id
+    client.send(NAMESPACE, instance_id, "Hallo")
     used_at = client.send(NAMESPACE, instance_id, "Noch einmal").status.timestamp
-    company.client("operator").suspend(NAMESPACE, instance_id)
+    assert create().used_at == used_at
+    assert company.client("operator").suspend(NAMESPACE, instance_id).used_at == used_at
     assert client.get(NAMESPACE, instance_id).used_at == used_at
     listed = json.loads(company.cli("portal+ann", "list", "-o", "json").out)["agentInstances"]
     assert {item["id"]: item["usedAt"] for item in listed}[instance_id] == used_at.ToJsonString()
