@@ -46,7 +46,8 @@ def to_dict(message: Any) -> Any:
 
 def test_get_returns_all_fields(fakes: Fakes, client: Client) -> None:
     fakes.store.rows = {uuid(1): instance()}
-    assert to_dict(client.call("GetAgentInstance", **NAME).message) == {"agent_instance": READY}
+    expected = READY | {"used_at": READY["updated_at"]}
+    assert to_dict(client.call("GetAgentInstance", **NAME).message) == {"agent_instance": expected}
 
 
 def test_instance_id_is_normalized(fakes: Fakes, client: Client) -> None:
@@ -87,7 +88,10 @@ def test_create_uses_caller_as_creator(fakes: Fakes, client: Client) -> None:
     )
     ((operation, creator, request, _),) = fakes.operations.calls
     assert (operation, creator, request) == ("create", "bob", CreateRequest(AGENT, "once"))
-    assert to_dict(reply.message)["agent_instance"] == {**READY, "creator": "bob"}
+    assert to_dict(reply.message)["agent_instance"] == READY | {
+        "creator": "bob",
+        "used_at": READY["created_at"],
+    }
 
 
 @pytest.mark.parametrize(
