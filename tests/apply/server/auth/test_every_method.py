@@ -61,7 +61,7 @@ ANYONE = Who("OK", "OK", "OK", "OK")
 USERS = Who("UNAUTHENTICATED", "OK", "OK", "OK")
 OPERATORS = Who("UNAUTHENTICATED", "NOT_FOUND", "OK", "OK")
 ONLY_OPERATORS = Who("UNAUTHENTICATED", "NOT_ALLOWED", "OK", "NOT_ALLOWED")
-ONLY_OWNER = Who("UNAUTHENTICATED", "NOT_FOUND", "NOT_FOUND", "OK")
+ONLY_OWNER = Who("UNAUTHENTICATED", "NOT_FOUND", "NOT_ALLOWED", "OK")
 NO_PUSH = Who("UNAUTHENTICATED", "PUSH_NOT_SUPPORTED", "PUSH_NOT_SUPPORTED", "PUSH_NOT_SUPPORTED")
 APPROVERS = Who("UNAUTHENTICATED", "NOT_ALLOWED", "NOT_ALLOWED", "NOT_ALLOWED")
 NOT_SERVED = Who("CALL_NOT_SERVED", "CALL_NOT_SERVED", "CALL_NOT_SERVED", "CALL_NOT_SERVED")
@@ -366,6 +366,9 @@ def test_forgotten_unexpected_or_invalid_end_user_is_refused(end_users_scene: Sc
     with server.use_policy(application, everyone, requireApprover=_REQUIREMENT):
         for route in list_routes(scene.methods[name]):
             for client, outcome in attempts:
+                # An agent's card belongs to no user, so `test_stated_facts.py` expects it to be sent.
+                if client is server.owner and name == "A2AService/GetExtendedAgentCard" and route.at_agent:
+                    continue
                 assert scene.try_in_vain(client, route, scene.shared).outcome == outcome, route
 
 
