@@ -14,7 +14,7 @@ FIELDS = {
     " output_modalities=11 resume=12 checkpoint=13",
     "ActorTemplateStatus": "sandbox=1 name=2 spec_digest=3 uid=4 ready=5",
     "ListRevisionsRequest": "namespace=1 page=2 agent_template=3",
-    "ListRevisionsResponse": "pairs=1 page=2 problem=3",
+    "ListRevisionsResponse": "pairs=1 page=2 problem=3 allowed=4",
     "ListNamespacesRequest": "",
     "ListNamespacesResponse": "namespaces=1",
     "UpdateInstanceRequest": "namespace=1 agent_instance_id=2 dry_run=3",

@@ -14,10 +14,29 @@ PARENT = "incident-coordinator"
 LIMITED = rule("*", subjects=["rep"], agents=[PARENT])
 
 
-@pytest.mark.parametrize(
-    "name", [AGENT, f"{NAMESPACE}/{AGENT}", f"{HARNESS}/{AGENT}", f"{NAMESPACE}/{HARNESS}/{AGENT}"]
-)
-def test_forbidden_agent_is_reported_and_audited_under_each_of_its_names(company: Company, name: str) -> None:
+@pytest.mark.parametrize("name", [AGENT, f"{HARNESS}/{AGENT}", "incident-cordinator"])
+def test_short_name_is_judged_without_probing_the_policy(company: Company, name: str) -> None:
+    company.set_policy(LIMITED)
+    company.read_audit()
+    refused = company.cli("rep", "create", name)
+    assert (refused.status, f"{NAMESPACE}/{PARENT}" in refused.err) == (2, True)
+    assert f"lets you use no agent named `{name}`" in " ".join(refused.err.split())
+    assert "PERMISSION_DENIED" not in [line.get("status") for line in company.read_audit()]
+
+
+def test_list_states_which_agents_the_caller_may_use(company: Company) -> None:
+    company.set_policy(LIMITED, rule("*", subjects=["lead"]), rule("get", subjects=["rep"]))
+    assert list(company.client("rep").list_revisions().allowed) == [f"{NAMESPACE}/{PARENT}"]
+    assert list(company.client("lead").list_revisions().allowed) == [f"{NAMESPACE}/*"]
+
+
+def test_rule_for_other_end_users_is_not_stated(company: Company) -> None:
+    company.set_policy(LIMITED, rule("*", subjects=["rep"], endUsers=["maria"]))
+    assert list(company.client("rep").list_revisions().allowed) == [f"{NAMESPACE}/{PARENT}"]
+
+
+@pytest.mark.parametrize("name", [f"{NAMESPACE}/{AGENT}", f"{NAMESPACE}/{HARNESS}/{AGENT}"])
+def test_forbidden_agent_that_is_named_with_its_namespace_is_audited(company: Company, name: str) -> None:
     company.set_policy(LIMITED)
     company.read_audit()
     refused = company.cli("rep", "create", name)
@@ -70,7 +89,9 @@ def test_older_conversation_is_not_said_to_have_lost_its_agent(company: Company)
     company.set_policy(rule("*", subjects=["lead"]))
     company.start("lead")
     company.set_policy(rule("*", subjects=["lead"], agents=[PARENT]))
+    company.read_audit()
     listed = company.cli("lead", "list").out
+    assert "PERMISSION_DENIED" not in [line.get("status") for line in company.read_audit()]
     assert "forbidden" in listed
     assert "removed" not in listed
 
