@@ -2,17 +2,19 @@
 
 An MCP server can change its tools at any time, for example by adding a `force` argument or by putting
 instructions in a description. If a server is pinned, `mcp.py` shows the model the pinned definitions instead,
-and uses this module in two ways:
+and uses this module in three ways:
 
 - `describe_drift` tells the user how the server's current definitions differ from the pin.
 - `check_arguments` checks each call against the pinned schema. If a tool needs approval but has no pin, its
   calls are checked against the server's own schema, so that nobody is asked about a call that cannot run.
+- `identify_definition` lets `agent/approvals.py` notice that a tool has changed since a call was approved.
 
 See docs/guides/tools.md.
 """
 
 from __future__ import annotations
 
+import hashlib
 import json
 import re
 from collections.abc import Iterator, Mapping
@@ -86,6 +88,17 @@ def describe_drift(
 def is_equivalent(first: Definition, second: Definition) -> bool:
     """Return whether two definitions differ at most in an order that has no meaning."""
     return _normalize(first) == _normalize(second)
+
+
+def identify_definition(server: str, shown: Definition, offered: Definition) -> str:
+    """Return a digest that changes whenever a tool changes, either in its pin or on its server.
+
+    `shown` is the definition that the model gets. If the tool has no pin, that is the same as `offered`.
+    """
+    # A server may rotate a credential that the pin has redacted, and its tool is then still the same.
+    current = shown if _matches_pin(shown, offered) else offered
+    text = json.dumps([server, _normalize(shown), _normalize(current)])
+    return hashlib.sha256(text.encode()).hexdigest()[:32]
 
 
 def _matches_pin(pinned: Definition, offered: Definition) -> bool:

@@ -14,10 +14,12 @@ import trustme
 
 from kagent_local.conformance.mcp_server import serving_mcp
 from kagent_local.conformance.model import Call, ModelRequest, Reply, scripted_model
+from kagent_runtime.protocol import USER_KEY
 from kagent_runtime.providers.access import PLACEHOLDER
 from tests.acceptance.project import REVIEWER, Project
 from tests.apply.agents.harness import agent, commit_agents, manifest
 from tests.apply.revisions.harness import NAMESPACE, Upstream
+from tests.apply.shipped import CALLER
 from tests.render.team import append
 from tests.running import run, tree
 from tests.sandboxes.cluster import MODEL_KEY, Cluster, run_cluster
@@ -83,6 +85,7 @@ def test_conversation_survives_pauses_a_new_ca_and_a_fork(engine: str, tmp_path:
         mcp = stack.enter_context(serving_mcp(["delete"]))
         tool = {"mcp": {"server": {"kind": "RemoteMCPServer", "name": "tools"}, "requireApproval": True}}
         tools = manifest("RemoteMCPServer", "tools", description="", url="https://tools.test/mcp")
+        tools["metadata"]["annotations"] = {"render.kagent.dev/send-user": "true"}
         assistant = agent("assistant", tool)
         assistant["spec"]["template"]["inline"]["systemPrompt"] = _LONG_PROMPT
         commit_agents(tmp_path, "https://model.test/v1", tools, assistant, variant=engine, env=[])
@@ -103,9 +106,12 @@ def test_conversation_survives_pauses_a_new_ca_and_a_fork(engine: str, tmp_path:
         outside.authority = trustme.CA()
         assert cluster.ask(original, "approve", waiting.id).endswith("one delete")
         assert mcp.called == ["delete"]
+        assert mcp.calls[0].meta[USER_KEY] == {"subject": CALLER}
 
         fork = cluster.client.fork(NAMESPACE, checkpoint.id).id
         assert cluster.ask(fork, "two").endswith("one two")
+        cluster.ask(fork, "approve", cluster.client.send(NAMESPACE, fork, "delete").id)
+        assert mcp.calls[1].meta[USER_KEY] == {"subject": CALLER}
 
         cluster.pause(original)
         cluster.pause(fork)

@@ -14,6 +14,7 @@ from kagent_apply import Settings, serve
 from kagent_local.conformance.mcp_server import serving_mcp
 from kagent_local.conformance.model import Call, ModelRequest, Reply, scripted_model
 from kagent_runtime.protocol import AUDIT_CALL_KEY, AUDIT_TASK_KEY
+from kagent_runtime.protocol.approvals import pending_calls
 from tests.apply.agents.harness import binding, commit_agents, manifest, open_chat, template
 from tests.apply.backends.substrate.fake_v1 import V1Control
 from tests.apply.backends.substrate.workers import serve_router
@@ -22,6 +23,7 @@ from tests.apply.e2e.actors import substrate
 from tests.apply.revisions.harness import NAMESPACE
 from tests.polling import wait_until
 from tests.ports import free_port
+from tests.runtime.strict import session_server
 from tests.support import long_cases
 
 pytestmark = [pytest.mark.server, pytest.mark.usefixtures("forked_supervisors")]
@@ -102,3 +104,53 @@ def test_each_call_has_a_line_with_the_ids_that_the_server_got(
     assert chat.id not in json.dumps([[each.meta for each in crm.calls], crm.headers])
     assert "Vertraulich" not in (tmp_path / "audit").read_text()
     assert not read_log("ToolCallGap")
+
+
+def test_repeat_after_a_lost_session_names_the_first_decision(tmp_path: Path) -> None:
+    def script(request: ModelRequest) -> Reply:
+        tool = next(steps)
+        if tool == "end the session":  # This loss shows only when the next call has started.
+            crm.sessions.clear()
+            tool = "delete"
+        return Call(tool, {"task": tool}) if tool in request.tools else tool
+
+    steps = iter(["read", "delete", "read", "end the session", "read", "delete", "Done."])
+    with ExitStack() as stack:
+        model = stack.enter_context(scripted_model(script))
+        crm = stack.enter_context(session_server())
+        url = crm.url.replace("127.0.0.1", "localhost")
+        commit_agents(
+            tmp_path,
+            model.url,
+            manifest("RemoteMCPServer", "crm", description="d", url=url),
+            template("lead", _bind("read"), _bind("delete", approval=True)),
+        )
+        settings = Settings(
+            repo=str(tmp_path / "repo"),
+            state=tmp_path / "state",
+            audit=tmp_path / "audit",
+            secrets=tmp_path / "secrets.yaml",
+            listen="127.0.0.1:0",
+        )
+        server = stack.enter_context(serve(settings))
+        chat = stack.enter_context(open_chat(server.address, "lead"))
+        waiting = chat.send("Go.")
+        crm.sessions.clear()
+        chat.client.send(NAMESPACE, chat.id, "approve", task_id=waiting.id)
+        shown = call("transcript", chat.id, "-o", "json", "-n", NAMESPACE, "--server", server.address)
+
+    assert crm.tasks == ["read", "read", "read", "delete"]
+    [request] = pending_calls(waiting.status)
+    records = map(json.loads, (tmp_path / "audit").read_text().splitlines())
+    lines = [record for record in records if record.get("id") == request.id]
+    approved = ("ToolCall", "approved", "local")
+    assert [(line["call"], line.get("approval"), line.get("decidedBy")) for line in lines] == [
+        approved,
+        ("ToolCallNotSent", None, None),
+        approved,
+    ]
+    [turn] = json.loads(shown.out)["tasks"]
+    deletions = [
+        (each["status"], each["approval"]["by"]) for each in turn["calls"] if each["name"] == "delete"
+    ]
+    assert deletions == [("refused", "local"), ("refused", "local"), ("completed", "local")]

@@ -9,7 +9,7 @@ from unittest.mock import Mock, patch
 
 from a2a.types.a2a_pb2 import TASK_STATE_WORKING, StreamResponse, Task
 
-from kagent_apply.conversations.calls import CallRecord
+from kagent_apply.conversations.calls import CallRecord, NotSentRecord
 from kagent_apply.model.errors import DriverRejectedError
 from kagent_apply.model.task import Stop
 from kagent_runtime.engine import ApprovalRequiredError, Turn
@@ -22,7 +22,15 @@ STARTED = Activity("1", "tool", "erase", "started", "{}", server="crm")
 
 
 def audited(h: Harness) -> list[str]:
-    return [f"{line.id} {line.approval}" if isinstance(line, CallRecord) else "gap" for line in h.audited]
+    lines = []
+    for record in h.audited:
+        if isinstance(record, CallRecord):
+            lines.append(f"{record.id} {record.approval}")
+        elif isinstance(record, NotSentRecord):
+            lines.append(f"{record.id} not sent")
+        else:
+            lines.append("gap")
+    return lines
 
 
 def events(*activities: Activity) -> list[StreamResponse]:
@@ -213,3 +221,18 @@ async def test_task_that_waited_in_a_restored_database_has_a_gap(h: Harness) -> 
     task = await h.ask("ask erase")
     assert outcome(await h.gateway.cancel(h.instance, task.id, Stop.RESTORED)) == "FAILED OUTCOME_UNKNOWN"
     assert audited(h) == ["gap"]
+
+
+@with_harness
+async def test_call_that_was_not_sent_keeps_its_approval_for_one_repeat(h: Harness) -> None:
+    not_sent = replace(STARTED, phase="refused", refusal="not_sent")
+
+    async def run(turn: Turn) -> None:
+        if not turn.decisions:
+            raise ApprovalRequiredError([ToolCall("call", "erase", {}, id=STARTED.id, server="crm")])
+        for activity in STARTED, not_sent, STARTED, replace(STARTED, phase="failed"), STARTED:
+            turn.report(activity)
+
+    h.actors[""].engine = Mock(run=run)
+    await decide(h, await h.ask("go"), True)
+    assert audited(h) == ["1 approved", "1 not sent", "1 approved", "1 none"]

@@ -19,7 +19,7 @@ from a2a.types.a2a_pb2 import ROLE_AGENT, ROLE_USER, TASK_STATE_FAILED, Message,
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from kagent_apply.conversations.calls import Approval, CallRecord, GapRecord
+from kagent_apply.conversations.calls import Approval, CallRecord, GapRecord, NotSentRecord
 from kagent_apply.model.owner import Owner
 from kagent_apply.model.task import StoredTask
 from kagent_apply.server.auth.audit import (
@@ -139,6 +139,8 @@ def test_call_and_gap_record_formats() -> None:
     turn = _encode_turn(Task(id="task"))
     shared = {key: turn[key] for key in ("subject", "namespace", "target", "task", "agent", "revision")}
     assert gap == shared | {"time": gap["time"], "call": "ToolCallGap", "subAgent": "far"}
+    not_sent = json.loads(encode_record(NotSentRecord(instance(), task, "7")))
+    assert not_sent == shared | {"time": not_sent["time"], "call": "ToolCallNotSent", "id": "7"}
     assert call == shared | {
         "time": call["time"],
         "call": "ToolCall",
@@ -169,11 +171,22 @@ def test_turn_record_format() -> None:
         "status": "FAILED",
         "reason": "MODEL_UNAVAILABLE",
         "tokens": dict(zip(usage.COUNTS, (10, 3, 2, 4, 15), strict=True)),
+        "models": [{"model": "model", **dict(zip(usage.COUNTS, (10, 3, 2, 4, 15), strict=True))}],
         "approved": [],
         "rejected": [],
     }
     bare = _encode_turn(Task())
-    assert (bare["reason"], bare["tokens"]) == ("", None)
+    assert (bare["reason"], bare["tokens"], bare["models"]) == ("", None, [])
+
+
+def test_actor_cannot_fill_a_turn_record_with_models() -> None:
+    used = usage.Usage()
+    for number in range(100):
+        used.add(f"{number:02}" + "x" * 1000, number, 1)
+    entry = _encode_turn(Task(metadata={usage.EXTENSION: used.payload()}))
+    assert [model["inputTokens"] for model in entry["models"]] == list(range(64))
+    assert entry["models"][0]["model"] == "00" + "x" * 298 + "..."
+    assert entry["tokens"]["outputTokens"] == 100
 
 
 def test_turn_record_has_the_decisions_on_the_agents_own_questions() -> None:
