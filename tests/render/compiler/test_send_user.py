@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from pathlib import Path
+from typing import Any
 
 import pytest
 
@@ -96,13 +97,14 @@ def test_other_objects_are_refused(shop: Shop, name: str) -> None:
 def test_other_runtimes_are_refused(shop: Shop, variant: str) -> None:
     if variant == "byo":
         shop.harness["byo"] = shop.harness.pop("kagent")
-        shop.harness["workload"]["command"] = ["/agent"]
     else:
-        tools = {"mcpTransports": {"value": ["STREAMABLE_HTTP"], "evidence": "a fixture"}}
-        record = OTHER_RUNTIME | {"images": [IMAGE.partition("@")[0]]}
-        record["capabilities"] = OTHER_RUNTIME["capabilities"] | tools  # type: ignore[operator]
+        tools = {"mcpTransports": {"value": ["streamable-http"], "evidence": "a fixture"}}
+        record: dict[str, Any] = {**OTHER_RUNTIME, "images": [IMAGE.partition("@")[2]]}
+        record["capabilities"] = record["capabilities"] | tools
         shop.add("CapabilityRecord", "other", "render.kagent.dev/v1alpha1").update(record)
         del shop.objects["CapabilityRecord-other"]["metadata"]["namespace"]
+        shop.config["capabilities"] = ["CapabilityRecord-other.yaml"]
+    shop.harness["workload"]["command"] = ["/agent"]
     assert shop.errors() == []
     annotate(shop)
     assert shop.errors() == [INVALID]
