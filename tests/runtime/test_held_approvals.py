@@ -154,7 +154,7 @@ def test_approval_outlasts_a_loss_that_only_the_call_reveals(
 
 
 def build_pin(description: str) -> Package:
-    schema = {"properties": {"task": {}, "limit": {}}}
+    schema: dict[str, Any] = {"properties": {"task": {}, "limit": {}}}
     tools = [{"name": "read", "inputSchema": schema}]
     tools.append({"name": "delete", "description": description, "inputSchema": schema})
     return Package({"tools.jsonl": PackageFile("\n".join(map(json.dumps, tools)).encode())})

@@ -23,7 +23,7 @@ def call_later() -> Iterator[Mock]:
 
 def start_turn() -> Turn:
     log = Mock(task=Task, ids=("task", "context"))
-    return _Run(Mock(), log, Message(parts=[Part(text="Hello")]), "", None).turn
+    return _Run(Mock(), log, Message(parts=[Part(text="Hello")]), "", user=None).turn
 
 
 def test_activity_cancels_the_timer_of_the_text_that_it_sends(call_later: Mock) -> None:

@@ -98,7 +98,8 @@ def test_other_runtimes_are_refused(shop: Shop, variant: str) -> None:
     if variant == "byo":
         shop.harness["byo"] = shop.harness.pop("kagent")
     else:
-        tools = {"mcpTransports": {"value": ["streamable-http"], "evidence": "a fixture"}}
+        tools: dict[str, Any] = {"mcpTransports": {"value": ["streamable-http"], "evidence": "a fixture"}}
+        tools["mcpInjection"] = {"value": True, "evidence": "a fixture"}
         record: dict[str, Any] = {**OTHER_RUNTIME, "images": [IMAGE.partition("@")[2]]}
         record["capabilities"] = record["capabilities"] | tools
         shop.add("CapabilityRecord", "other", "render.kagent.dev/v1alpha1").update(record)
