@@ -32,6 +32,7 @@ KAGENT_RESOURCES: Final = (
 KAGENT_ROLE_HINT: Final = "create the Role in `kustomize/kagent-reader` there, and bind your account to it"
 
 _FORBIDDEN: Final = "(Forbidden)"
+_UNKNOWN_KIND: Final = "the server doesn't have a resource type"
 _TIMEOUT_SECONDS: Final = 120
 
 
@@ -96,6 +97,12 @@ def read_kagent_objects(context: str | None, namespaces: Collection[str]) -> Kag
                 found.objects[ObjectKey.of(document.ref)] = document
         elif _FORBIDDEN in result.stderr:
             found.unread[namespace] = _read_cause(result.stderr)
+        elif _UNKNOWN_KIND in result.stderr:
+            cause = _read_cause(result.stderr)
+            raise RenderError(
+                f"the cluster lacks kagent 1.x's CRDs: {cause} ({Reason.SOURCE_UNREADABLE})",
+                "choose the cluster that runs these agents with `--context`",
+            )
         else:
             raise _describe_failure(result.stderr)
     return found

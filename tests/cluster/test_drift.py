@@ -16,6 +16,7 @@ from kagent_render.manifests.hub import KAGENT_V1
 from kagent_render.review.kubectl import KAGENT_RESOURCES
 from tests.api_server import ApiServer
 from tests.cluster.definitions import upstream
+from tests.git_repositories import git
 from tests.render.shop import SECRET_HEADER, SERVER, SUBSTRATE, KagentShop
 from tests.render.skills import serve, skill, template
 from tests.running import Run, run
@@ -330,6 +331,32 @@ def test_forbidden_namespace_fails_and_the_others_are_still_compared(
 
     shop.edit_cluster("EgressPolicy", "extra", destinations=[{"origin": "https://paste.example.org"}])
     assert ("egress", "EgressPolicy shop/extra") in shop.find_risks()
+
+
+def test_projects_that_share_a_namespace_are_compared_together(kagent: Kagent, tmp_path: Path) -> None:
+    for name in ("platform", "team"):
+        (tmp_path / name).mkdir()
+    git(tmp_path, "init")
+    platform = DeployedShop(tmp_path / "platform", kagent)
+    platform.deploy()
+    team = DeployedShop(tmp_path / "team", kagent)
+    team.namespace = platform.namespace
+    team.objects.clear()
+    inline = {"modelConfig": {"name": "model"}, "systemPrompt": "Carry."}
+    team.add("Agent", "porter", harnessRef={"name": "runtime"}, template={"inline": inline})
+    team.deploy()
+
+    both = platform.audit("--path=..", "-o", "json")
+    assert (both.status, both.json["unchanged"], both.json["uncovered"]) == (0, 2, [])
+    assert platform.find_risks() == [("unreviewed", "Agent shop/porter")]
+
+
+def test_verdict_counts_the_risks_that_it_shows(shop: DeployedShop) -> None:
+    shop.deploy()
+    shop.edit_cluster("ModelConfig", "model", apiKeySecret="other")
+    lines = shop.audit().out.splitlines()
+    assert len([line for line in lines if line.endswith("]") and "  [" in line]) == 1
+    assert lines[0] == "The cluster differs from Git: 1 risk, 1 agent"
 
 
 def test_error_in_git_fails_the_audit(shop: DeployedShop) -> None:

@@ -16,6 +16,7 @@ from kagent_render.review.kubectl import RENDERED_GROUP, RENDERED_RESOURCES
 from tests.git_repositories import commit_all
 from tests.gitops.cluster import RENDERED_KINDS, Cluster
 from tests.render.repository import Repository
+from tests.render.shop import KagentShop
 from tests.render.team import edit
 from tests.render.v0_objects import manifest
 from tests.running import Run, run
@@ -137,7 +138,13 @@ def test_login_plugin_can_prompt(cluster: Cluster, tmp_path: Path, capfd: pytest
 def test_project_of_kagent_0x_is_an_error(cluster: Cluster, repo: Repository) -> None:
     edit(repo.path / "kagent-render.yaml", "ateapi/v1", "kagent/v0")
     result = audit(cluster, repo.path)
-    assert (result.status, "`--cluster` needs the target" in result.err) == (2, True)
+    assert (result.status, "a target that `--cluster` supports" in result.err) == (2, True)
+
+
+def test_cluster_without_kagent_is_named_as_such(cluster: Cluster, tmp_path: Path) -> None:
+    KagentShop(tmp_path).lock()
+    result = audit(cluster, tmp_path)
+    assert (result.status, "lacks kagent 1.x's CRDs" in result.err) == (2, True)
 
 
 def test_only_the_chosen_project_counts(cluster: Cluster, tmp_path: Path) -> None:

@@ -12,8 +12,10 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import replace
+from typing import Final
 
 from kagent_render.common.diagnostics.printable import printable
+from kagent_render.common.diagnostics.wording import format_list
 from kagent_render.common.errors import RenderError
 from kagent_render.pipeline.model.options import Progress, RunOptions
 from kagent_render.review.cluster.drift import CLUSTER, Drift
@@ -26,6 +28,8 @@ from kagent_render.review.sides.side import list_errors
 from kagent_render.review.sides.snapshot import ProjectSnapshot
 from kagent_render.revision.lock import Lock
 from kagent_render.revision.targets import V0_TARGET, V1_TARGET
+
+_MAX_NAMESPACES: Final = 10
 
 
 def diff_cluster(base: str | None, context: str | None, options: RunOptions, progress: Progress) -> Review:
@@ -52,9 +56,9 @@ def diff_cluster(base: str | None, context: str | None, options: RunOptions, pro
     # A comparison of nothing would pass, and seem to vouch for the agents.
     if not rendered and not on_kagent:
         raise RenderError(
-            f"`--cluster` needs the target `ateapi/v1` or `{V1_TARGET}`, but no valid project at"
-            f" `{side.options.path}` has either",
-            f"select such a project with `--path`; for `{V0_TARGET}`, run `kubectl diff` on your manifests",
+            f"no valid project at `{side.options.path}` has a target that `--cluster` supports",
+            f"select a project for `ateapi/v1` or `{V1_TARGET}` with `--path`; for `{V0_TARGET}`, run"
+            " `kubectl diff` on your manifests",
         )
     _refuse_two_environments(rendered)
     _refuse_two_environments(on_kagent)
@@ -71,7 +75,7 @@ def diff_cluster(base: str | None, context: str | None, options: RunOptions, pro
 
     return Review(
         base=replace(side.ref, name=f"Git ({side.ref.name})"),
-        head=SideRef(f"{CLUSTER} (without its Secrets and open conversations)"),
+        head=_describe_scope(drift),
         agents=drift.agents,
         blocks=sorted(drift.blocks, key=lambda block: (not block.findings, block.agents)),
         unchanged=drift.unchanged,
@@ -79,6 +83,16 @@ def diff_cluster(base: str | None, context: str | None, options: RunOptions, pro
         uncovered=sorted(drift.not_compared),
         is_of_cluster=True,
     )
+
+
+def _describe_scope(drift: Drift) -> SideRef:
+    """Name the cluster's side, so that a pass does not seem to vouch for what we did not read."""
+    limits = "without its Secrets and open conversations"
+    if drift.namespaces:
+        limits = (
+            f"kagent's objects only in {format_list(sorted(drift.namespaces), _MAX_NAMESPACES)}; {limits}"
+        )
+    return SideRef(f"{CLUSTER} ({limits})")
 
 
 def _refuse_two_environments(projects: Sequence[ProjectSnapshot]) -> None:

@@ -22,6 +22,7 @@ class Drift:
         agents: The agents that differ. `unchanged` counts those that were compared, and are the same.
         errors: Why some of the cluster's objects could not be read or compiled.
         not_compared: A line for each object of which we cannot say whether it differs.
+        namespaces: Those that were read for kagent's controller. Rendered objects are read in all of them.
     """
 
     agents: list[AgentChange] = field(default_factory=list)
@@ -29,6 +30,7 @@ class Drift:
     unchanged: int = 0
     errors: list[SideErrors] = field(default_factory=list)
     not_compared: set[str] = field(default_factory=set)
+    namespaces: set[str] = field(default_factory=set)
 
     def add_difference(self, agents: list[str], kind: ChangeKind, document: Document, text: str) -> None:
         """Add a block about a whole object, which the cluster has added, changed or removed.

@@ -29,7 +29,7 @@ from kagent_render.redaction.display import format_sentence
 from kagent_render.review.blocks import BlockWriter
 from kagent_render.review.changes import ChangeKind, EditedItem
 from kagent_render.review.cluster.drift import CLUSTER, MISSING, Drift
-from kagent_render.review.cluster.live import compile_objects, index_manifests, select_objects
+from kagent_render.review.cluster.live import Selection, compile_objects, index_manifests, select_objects
 from kagent_render.review.compare import compare_locks
 from kagent_render.review.kubectl import KAGENT_ROLE_HINT, KagentObjects, read_kagent_objects
 from kagent_render.review.locks.risks import Rule
@@ -51,10 +51,18 @@ def compare_manifests(
     for project in projects:
         assert project.compilation is not None
         manifests |= index_manifests(project.compilation)
-    cluster = read_kagent_objects(context, _list_namespaces(manifests.values()))
+    drift.namespaces = _list_namespaces(manifests.values())
+    cluster = read_kagent_objects(context, drift.namespaces)
 
-    for project in projects:
-        _compare_project(project, cluster, options, drift)
+    selections = [_compare_project(project, cluster, options, drift) for project in projects]
+    # One team may know only the name of a model that another team's project locks.
+    compared = set()
+    for selection in selections:
+        compared.update(ObjectKey.of(document.ref) for document in selection.documents)
+    for selection in selections:
+        for key, reason in selection.not_compared.items():
+            if key not in compared or key.namespace in cluster.unread:
+                drift.not_compared.add(_describe(key, reason))
     _find_unknown_agents(manifests, cluster, drift)
 
 
@@ -69,14 +77,13 @@ def _list_namespaces(manifests: Collection[Document]) -> set[str]:
 
 def _compare_project(
     project: ProjectSnapshot, cluster: KagentObjects, options: RunOptions, drift: Drift
-) -> None:
+) -> Selection:
+    """Add a project's differences to `drift`, and return the objects that were compared."""
     git = project.compilation
     assert git is not None
     _report_unread_namespaces(git, cluster, drift)
     agents = _select_deployed_agents(git, cluster, drift)
     selection = select_objects(git, cluster, agents)
-    for key, reason in selection.not_compared.items():
-        drift.not_compared.add(_describe(key, reason))
     for document in selection.missing:
         drift.add_difference([], ChangeKind.REMOVED, document, MISSING)
 
@@ -94,6 +101,7 @@ def _compare_project(
             text = "does not compile as the cluster has it, so it could allow anything"
             _add_agent(drift, ChangeKind.CHANGED, cluster.objects[key], text, agents[key].revision)
     _review_locks(_keep_agents(project, compiled), _keep_agents(live, compiled), drift)
+    return selection
 
 
 def _report_unread_namespaces(git: Compilation, cluster: KagentObjects, drift: Drift) -> None:
@@ -158,7 +166,7 @@ def _review_locks(git: ProjectSnapshot, live: ProjectSnapshot, drift: Drift) -> 
 def _report_guarded_tools(change: AgentChange, project: str) -> Block:
     namespace, _, name = change.name.partition("/")
     tools = format_list([tool or "all tools of a server" for tool in change.new_tools], _MAX_NAMED_TOOLS)
-    message = format_sentence(f"can now call {tools} with approval, which Git does not allow")
+    message = format_sentence(f"Git does not give this agent {tools}, which it can call with approval")
     finding = Finding(Rule.ABILITY, message, "", 0, (change.name, change.new_tools), (change.name,))
     item = EditedItem("Agent", name, namespace, project=project)
     return Block(item, agents=[change.name], findings=[finding])
@@ -175,7 +183,8 @@ def _find_unknown_agents(
         if is_chart_agent(document):
             drift.not_compared.add(_describe(key, "which kagent's chart installs"))
         else:
-            _add_agent(drift, ChangeKind.ADDED, document, "exists only in the cluster", None)
+            text = "exists only in the cluster, or in a project that was not selected"
+            _add_agent(drift, ChangeKind.ADDED, document, text, None)
 
 
 def _add_agent(drift: Drift, kind: ChangeKind, document: Document, text: str, in_git: str | None) -> None:
