@@ -12,6 +12,7 @@ from a2a.types.a2a_pb2 import Task
 from google.protobuf.json_format import MessageToDict
 
 from kagent_apply.api.gitops.v1alpha1.approvals_pb2 import DecideApprovalRequest
+from kagent_apply.api.gitops.v1alpha1.revisions_pb2 import StopAgentRequest
 from kagent_apply.model.errors import RpcReason
 from kagent_runtime.protocol.approvals import Decision, answer_message, pending_calls
 from tests.apply.revisions.harness import NAMESPACE
@@ -19,7 +20,7 @@ from tests.apply.server.a2a_calls import BINDINGS, Caller, RejectedError, messag
 from tests.apply.server.auth.company import AGENT, Company, open_company, rule
 from tests.polling import wait_until
 
-RULES = (rule("*", subjects=["portal"], endUsers=["*"]), rule("* approve", subjects=["lead"]))
+RULES = (rule("*", subjects=["portal"], endUsers=["*"]), rule("* approve all-creators", subjects=["lead"]))
 REQUIRED = [{"namespaces": [NAMESPACE], "exceptTools": ["email"]}]
 LIMIT = 2
 
@@ -97,6 +98,16 @@ def test_approver_can_only_deny_above_the_limits(full: FullServer, approved: boo
         decide = channel.unary_unary("/kagent.gitops.v1alpha1.ApprovalService/DecideApproval")
         outcome = decide.future(request.SerializeToString(), metadata=tuple(lead.headers.items()))
         assert outcome.code().name == status
+
+
+def test_operator_can_stop_an_agent_above_the_limits(full: FullServer) -> None:
+    # The other tests need their agent, so this one is satisfied if the request reaches its handler.
+    request = StopAgentRequest(namespace=NAMESPACE, agent_template="missing")
+    lead = full.company.caller("lead", "GRPC", AGENT)
+    with lead.open_channel() as channel:
+        stop = channel.unary_unary("/kagent.gitops.v1alpha1.RevisionService/StopAgent")
+        outcome = stop.future(request.SerializeToString(), metadata=tuple(lead.headers.items()))
+        assert outcome.code().name == "NOT_FOUND"
 
 
 def test_end_user_gets_half_of_the_unfinished_tasks(tmp_path: Path) -> None:
