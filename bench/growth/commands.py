@@ -67,6 +67,8 @@ APPLY_COMMANDS = (
     "fork {checkpoint}",
     "checkpoint delete {checkpoint}",
     "delete {instance}",
+    "stop {namespace}/{agent}",
+    "stop {namespace}/{agent} --undo",
 )
 """Each command runs once, in this order, and leaves its changes for the next."""
 TOOLS_COMMANDS = ("tools pin", "tools check")
@@ -194,7 +196,7 @@ def _time_tools(repository: Repository, count: int) -> Iterator[tuple[str, float
 
 
 def _time_service(directory: Path, count: int) -> Iterator[tuple[str, float]]:
-    shipped = ShippedSettings(directory, verbs=("*", "approve"))
+    shipped = ShippedSettings(directory, verbs=("*", "approve", "all-creators"))
     with (
         shipped.serve_on(_store(directory), "--repo=repository", "--echo") as server,
         shipped.client(server.address) as client,
@@ -216,7 +218,9 @@ def _time_service(directory: Path, count: int) -> Iterator[tuple[str, float]]:
                 _call(http, method, url + path, status)
             yield request, (read_cpu_seconds(pid) - before) / _REQUESTS
         for command in APPLY_COMMANDS:
-            words = command.format(agent=_TEMPLATE, instance=instance, checkpoint=checkpoint).split()
+            words = command.format(
+                namespace=_NAMESPACE, agent=_TEMPLATE, instance=instance, checkpoint=checkpoint
+            ).split()
             before = read_cpu_seconds(pid)
             cost = run(CURRENT.kagent_apply, *words, f"--server={server.address}", *server.client_flags)
             yield f"kagent-apply {command}", cost.cpu_seconds + read_cpu_seconds(pid) - before
