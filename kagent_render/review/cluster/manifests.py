@@ -56,7 +56,7 @@ def compare_manifests(
 
     selections = [_compare_project(project, cluster, options, drift) for project in projects]
     # One team may know only the name of a model that another team's project locks.
-    compared = set()
+    compared: set[ObjectKey] = set()
     for selection in selections:
         compared.update(ObjectKey.of(document.ref) for document in selection.documents)
     for selection in selections:
