@@ -56,6 +56,7 @@ def list_access(objects: Objects) -> set[str]:
 def test_a_pass_adds_no_host_or_secret(name: str) -> None:
     expected = {
         "seed: first dedicated sub-agent": {"http://apply.example.com:8085"},
+        "seed: higher epoch of a sub-agent that a parent adopts": {"http://apply.example.com:8085"},
         "seed: gained isolation": {"http://kagent-apply.kagent.svc.cluster.local:8085"},
         "v1: narrower host": {"https://packages.example.com:443"},
     }
