@@ -161,7 +161,13 @@ def test_main_is_merged_into_a_conflicting_branch(github: GitHub, bad_merge: str
     assert "model: large" in manifest
 
 
-def test_bad_request_pushes_nothing(github: GitHub, bad_merge: str) -> None:
+def test_bad_request_pushes_nothing(
+    github: GitHub, bad_merge: str, tmp_path_factory: pytest.TempPathFactory, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    # When a step fails, act stops reading its terminal, and may miss the last line. A file gets all of them.
+    log = tmp_path_factory.mktemp("steps") / "log"
+    log.with_name("startup").write_text(f"exec >>'{log}'\n")
+    monkeypatch.setenv("BASH_ENV", str(log.with_name("startup")))
     github.change("Guess.", "Think.")
     branches = git(github.path, "for-each-ref")
     for inputs, error in (
@@ -171,7 +177,7 @@ def test_bad_request_pushes_nothing(github: GitHub, bad_merge: str) -> None:
         ({"branch": "main"}, "Enter either"),
         ({"revert": bad_merge, "branch": "topic"}, "Enter either"),
     ):
-        result = dispatch(github, attempt=1, **inputs)
-        assert result.returncode != 0
-        assert f"::error::{error}" in result.stdout
+        log.write_text("")
+        assert dispatch(github, attempt=1, **inputs).returncode != 0
+        assert f"::error::{error}" in log.read_text()
     assert git(github.path, "for-each-ref") == branches
