@@ -20,6 +20,9 @@ from kagent_render.common.errors import InvalidRevisionError
 Object = dict[str, Any]
 """A Kubernetes object with the metadata that we use, and with a `Spec` as its `spec`."""
 
+ObjectKey = tuple[str, str]
+"""An object's namespace and name."""
+
 _MAX_DEPTH: Final = 200
 _MAX_STRUCTURE_BYTES: Final = 300_000
 """The most that a `spec` may have outside its strings. This bounds the number of values in it."""
@@ -44,7 +47,7 @@ _SPECS: Final[WeakValueDictionary[bytes, Spec]] = WeakValueDictionary()
 """Every agent has its own copy of a skill, so equal specs share their memory."""
 
 
-def object_key(value: Object) -> tuple[str, str]:
+def object_key(value: Object) -> ObjectKey:
     """Return an object's namespace and name."""
     return value["metadata"]["namespace"], value["metadata"]["name"]
 

@@ -38,6 +38,7 @@ class SourceSnapshot:
     """All agents in a commit, or in the cluster at one moment.
 
     Attributes:
+        pairs: The agents. A poll may skip one whose entry is the same object as in the previous snapshot.
         complete: False if a Git object was unreadable, so that a retry may help.
         explain_absence: Given an agent that `pairs` lacks and its project's directory, says what could not
             be read. It returns None if the agent is really gone.

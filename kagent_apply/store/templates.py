@@ -12,7 +12,7 @@ from dataclasses import asdict, dataclass
 from functools import partial
 from typing import Final, NamedTuple
 
-from sqlalchemy import Connection, select
+from sqlalchemy import Connection, bindparam, select
 
 from kagent_apply.common.isolation import Item
 from kagent_apply.model.instance import AgentName
@@ -25,7 +25,11 @@ _BATCH_SIZE: Final = 100
 
 _INSERT_TEMPLATE: Final = queries.InsertIfAbsent(OWNED_TEMPLATE)
 _IS_USED: Final = OWNED_TEMPLATE.c.unused_since.is_(None)
-_LIST_USED: Final = select(OWNED_TEMPLATE.c.namespace, OWNED_TEMPLATE.c.name).where(_IS_USED)
+_FIND_USED: Final = select(OWNED_TEMPLATE.c.namespace, OWNED_TEMPLATE.c.name).where(
+    _IS_USED,
+    OWNED_TEMPLATE.c.namespace.in_(bindparam("namespaces", expanding=True)),
+    OWNED_TEMPLATE.c.name.in_(bindparam("names", expanding=True)),
+)
 
 
 class OwnedTemplate(NamedTuple):
@@ -58,13 +62,13 @@ class TemplateRecords:
                 if not _INSERT_TEMPLATE.execute(connection, asdict(templates[template]) | key):
                     connection.execute(OWNED_TEMPLATE.update().filter_by(**key).values(unused_since=None))
 
-        if not templates:
-            return
-        # Read first, because a replica that starts finds nearly all of its templates recorded.
-        rows = self.database.read(lambda connection: connection.execute(_LIST_USED).all())
-        changed = sorted(templates.keys() - {Item(*row) for row in rows})  # The order prevents deadlocks.
-        for start in range(0, len(changed), _BATCH_SIZE):
-            self.database.write(partial(write, changed[start : start + _BATCH_SIZE]))
+        ordered = sorted(templates)  # The order prevents deadlocks.
+        for start in range(0, len(ordered), _BATCH_SIZE):
+            batch = ordered[start : start + _BATCH_SIZE]
+            # Read first, because a replica that starts finds nearly all of its templates recorded.
+            recorded = self.database.read(partial(_find_used, batch))
+            if unrecorded := [template for template in batch if template not in recorded]:
+                self.database.write(partial(write, unrecorded))
 
     def mark_unused(self, template: Item) -> None:
         """Begin an ActorTemplate's grace period."""
@@ -75,3 +79,12 @@ class TemplateRecords:
         """Delete the record of a deleted ActorTemplate, unless a revert is about to create it again."""
         statement = OWNED_TEMPLATE.delete().filter_by(**template._asdict()).where(~_IS_USED)
         self.database.write_one(lambda connection: connection.execute(statement).rowcount)
+
+
+def _find_used(templates: list[Item], connection: Connection) -> set[Item]:
+    """Return the records that are in use, among at least those of `templates`."""
+    values = {
+        "namespaces": sorted({template.namespace for template in templates}),
+        "names": [template.name for template in templates],
+    }
+    return {Item(*row) for row in connection.execute(_FIND_USED, values)}
