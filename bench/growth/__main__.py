@@ -10,6 +10,7 @@ from pathlib import Path
 from bench.growth.agents import agents
 from bench.growth.awkward_text import awkward_text
 from bench.growth.commands import commands
+from bench.growth.edits import edits
 from bench.growth.fleet import fleet
 from bench.growth.forks import forks
 from bench.growth.history import history
@@ -48,6 +49,7 @@ BENCHMARKS: dict[str, Callable[[Path, Size], Iterator[Result]]] = {
     "history": history,
     "rollout": rollout,
     "fleet": fleet,
+    "edits": edits,
     "streams": open_streams,
 }
 

@@ -55,13 +55,10 @@ def fleet(directory: Path, size: Size) -> Iterator[Result]:
         render_fleet(directory / "repository", size.templates, image) for image in (1, 2, 3)
     )
     with ExitStack() as stack:
-        server = stack.enter_context(ApiServer())
-        for definition in shipped_crds():
-            server.define(definition)
-        cluster = Cluster(server, server.kubeconfig)
-        _apply(cluster, first)
+        cluster = open_cluster(first, stack)
+        server = cluster.server
         replicas = start_replicas(directory, server, stack)
-        seconds = _wait_until_ready(server, replicas, first)
+        seconds = wait_until_ready(server, replicas, first)
 
         before = [replica.link.received for replica in replicas]
         time.sleep(60)
@@ -83,7 +80,7 @@ def fleet(directory: Path, size: Size) -> Iterator[Result]:
                 batch.result()
                 removals.append(_time_removal(server, replicas, agent[-1]))
         yield Result("slowest removal during an image bump", max(removals), 5, "1 s")
-        _wait_until_ready(server, replicas, kept)
+        wait_until_ready(server, replicas, kept)
         peak = max(read_peak_memory(replica.pid) for replica in replicas) / 2**20
         details = f"1 MiB; the bump took {time.monotonic() - started:.0f} s"
         yield Result("peak memory of a replica, after that bump", peak, 350, details)
@@ -104,14 +101,26 @@ def render_fleet(repository: Path, agents: int, image_version: int) -> list[list
     return rendered
 
 
-def start_replicas(directory: Path, server: ApiServer, stack: ExitStack) -> list[Replica]:
-    """Start two replicas with the shipped settings and RBAC, and their PostgreSQL and fake Substrate."""
+def open_cluster(agents: Iterable[list[Object]], stack: ExitStack) -> Cluster:
+    """Start an API server, and apply our CRDs and the objects of some agents."""
+    server = stack.enter_context(ApiServer())
+    for definition in shipped_crds():
+        server.define(definition)
+    cluster = Cluster(server, server.kubeconfig)
+    _apply(cluster, agents)
+    return cluster
+
+
+def start_replicas(
+    directory: Path, server: ApiServer, stack: ExitStack, count: int = 2, boot_seconds: float = BOOT_SECONDS
+) -> list[Replica]:
+    """Start replicas with the shipped settings and RBAC, and their PostgreSQL and fake Substrate."""
     server.kubectl("create", "serviceaccount", "kagent-apply", "--namespace=kagent")
     server.kubectl("apply", f"--filename={REPOSITORY}/kustomize/apply/cluster/access.yaml")
     token = server.kubectl("create", "token", "kagent-apply", "--namespace=kagent").out.strip()
 
     def boot(_template: object) -> str:
-        time.sleep(BOOT_SECONDS)
+        time.sleep(boot_seconds)
         return ""
 
     control = V1Control()
@@ -127,7 +136,8 @@ def start_replicas(directory: Path, server: ApiServer, stack: ExitStack) -> list
         "--substrate-plaintext",
     )
     replicas = []
-    for name in ("first", "second"):
+    for number in range(count):
+        name = f"replica-{number}"
         link, kubeconfig = stack.enter_context(Link(server.port)), server.write_kubeconfig(name, token)
         kubeconfig.write_text(kubeconfig.read_text().replace(f":{server.port}", f":{link.port}"))
         started = stack.enter_context(running(directory / name, *flags, f"--kubeconfig={kubeconfig}"))
@@ -164,7 +174,7 @@ def _serve(replicas: Sequence[Replica], name: tuple[str, str], revision: str | N
     return all(_read_served(replica, name[0]).get(name) == revision for replica in replicas)
 
 
-def _wait_until_ready(
+def wait_until_ready(
     server: ApiServer, replicas: Sequence[Replica], agents: Sequence[list[Object]]
 ) -> float:
     """Return the seconds until every replica serves exactly these agents, and their statuses say so."""
