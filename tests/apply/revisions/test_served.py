@@ -140,7 +140,8 @@ def test_removal_during_an_outage_holds_until_it_is_stored(
     commit = upstream.commit(EMPTY)
     with ExitStack() as stack:
         stack.callback(replica.index.stop)
-        with patch.object(SqlStore, "list_served", side_effect=StoreUnavailableError("down")):
+        down = Mock(side_effect=StoreUnavailableError("down"))
+        with patch.multiple(SqlStore, list_served=down, find_served=down, remove_served=down):
             threading.Thread(target=replica.index.run, args=(3600,)).start()
             wait_until(lambda: replica.index.commit, lambda seen: seen == commit)
         assert serving(replica) == NOTHING
@@ -214,7 +215,7 @@ def test_racing_replicas_never_serve_an_earlier_commit(postgresql_server: Postgr
             index = RevisionIndex(
                 source, Mock(["prepare"], prepare=prepare), store, Epochs(EpochStore(real.database))
             )
-            for method in ("list_served", "swap_served"):
+            for method in ("list_served", "find_served", "swap_served"):
                 setattr(store, method, unreliable(getattr(real, method), StoreUnavailableError))
             _start(stack, index, 0.03)
         while tip < 100:
