@@ -1,6 +1,6 @@
 """Compare the server's CPU time for an edit, and for an idle second, in a large cluster and a small one.
 
-Each cluster has its own API server, PostgreSQL and replica, set up as in `fleet.py`. A template boots at once.
+Each cluster has its own API server, PostgreSQL and replica, as in `fleet.py`. A template boots at once.
 """
 
 from __future__ import annotations

@@ -174,9 +174,7 @@ def _serve(replicas: Sequence[Replica], name: tuple[str, str], revision: str | N
     return all(_read_served(replica, name[0]).get(name) == revision for replica in replicas)
 
 
-def wait_until_ready(
-    server: ApiServer, replicas: Sequence[Replica], agents: Sequence[list[Object]]
-) -> float:
+def wait_until_ready(server: ApiServer, replicas: Sequence[Replica], agents: Sequence[list[Object]]) -> float:
     """Return the seconds until every replica serves exactly these agents, and their statuses say so."""
     wanted = {_name(objects[-1]): objects[-1]["spec"]["revision"] for objects in agents}
 

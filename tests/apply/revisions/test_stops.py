@@ -140,7 +140,7 @@ def test_wrong_names_are_refused_and_leave_no_stop(running: IndexHarness) -> Non
     assert serving(running.refresh()) == dict.fromkeys(PAIRS, 0)
 
 
-def test_stop_adds_no_statement_to_an_idle_poll(running: IndexHarness) -> None:
+def test_stop_adds_only_a_read_of_its_agents_rows_to_an_idle_poll(running: IndexHarness) -> None:
     def list_statements() -> list[str]:
         statements: list[str] = []
 
@@ -157,5 +157,7 @@ def test_stop_adds_no_statement_to_an_idle_poll(running: IndexHarness) -> None:
 
     without_stop = list_statements()
     running.index.stop_agent(REVIEWER)
-    assert list_statements() == without_stop
+    first, *others = list_statements()
+    assert first.startswith("SELECT served_revision.")
+    assert others == without_stop
     assert len(without_stop) == 2  # One reads the served revisions, and one the epochs with the stops.
