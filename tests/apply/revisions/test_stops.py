@@ -160,4 +160,4 @@ def test_stop_adds_only_a_read_of_its_agents_rows_to_an_idle_poll(running: Index
     first, *others = list_statements()
     assert first.startswith("SELECT served_revision.")
     assert others == without_stop
-    assert len(without_stop) == 2  # One reads the served revisions, and one the epochs with the stops.
+    assert len(without_stop) == 1  # It reads the epochs with the stops.
