@@ -71,9 +71,9 @@ class Outages:
         """Return a revision's failure, unless a turn has completed since."""
         return self._latest.get((agent, revision))
 
-    def find_last_failure(self, agent: AgentName) -> LastFailure | None:
-        """Return the latest failure of any of an agent's revisions, even if a turn has completed since."""
-        return self._last_failures.get(agent)
+    def list_last_failures(self) -> dict[AgentName, LastFailure]:
+        """Return each agent's latest failure, in any revision, even if a turn has completed since."""
+        return self._last_failures.copy()
 
 
 def _describe_for_status(failure: TaskFailure, instance: Instance) -> str:

@@ -87,7 +87,7 @@ def test_replicas_agree_on_the_latest_failure(
     for name, day in {"early": 1, "late": 2, "simultaneous": 2}.items():
         replica = Replica(cluster, tmp_path / name)
         failure = LastFailure(datetime(2026, 1, day, tzinfo=UTC), "sha256:1", "SANDBOX_UNAVAILABLE", name)
-        monkeypatch.setattr(replica.outages, "find_last_failure", {agent("reviewer"): failure}.get)
+        monkeypatch.setattr(replica.outages, "list_last_failures", {agent("reviewer"): failure}.copy)
         replicas.append(replica.run())
     for replica in replicas:
         replica.events.clear()
