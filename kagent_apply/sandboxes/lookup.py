@@ -22,10 +22,12 @@ from kagent_apply.backends.driver import (
     ObservedActor,
     compare_actor,
 )
+from kagent_apply.common.background import for_each_at_once
 from kagent_apply.model.errors import ActorGoneError, TemplateNotReadyError
 from kagent_apply.model.instance import (
     AgentName,
     Instance,
+    InstanceName,
     Member,
     PreparedMember,
     PreparedRevision,
@@ -66,7 +68,18 @@ class InstanceActors:
     def suspend(self, instance: Instance, path: str) -> None:
         """Suspend the actor at a sub-agent path, if it exists. Raises DriverError."""
         instance = self.reread(instance)
-        actor = find_own_actor(self.driver, instance, instance.member(path))
+        self.suspend_found(instance, path, find_own_actor(self.driver, instance, instance.member(path)))
+
+    def find_all(self, name: InstanceName) -> dict[str, ObservedActor | None]:
+        """Return what `find_own_actor` finds at each sub-agent path of an instance. Raises DriverError."""
+        instance = self.store.instance(name)
+        if instance is None:
+            return {}
+        actors = for_each_at_once(partial(find_own_actor, self.driver, instance), instance.members)
+        return {member.path: actor for member, actor in zip(instance.members, actors, strict=True)}
+
+    def suspend_found(self, instance: Instance, path: str, actor: ObservedActor | None) -> None:
+        """Do what `suspend` does, with an instance and its actor that the caller has just read."""
         if actor is not None:
             with self.restoring_templates(instance):
                 self.driver.suspend(actor, self.timeout)
@@ -103,6 +116,7 @@ def can_catch_up(member: PreparedMember) -> bool:
 
 def find_own_actor(driver: ActorDriver, instance: Instance, member: Member) -> ObservedActor | None:
     """Read a member's actor. Return None if it is gone, or if another one has taken its name."""
+    # Substrate 1.0 resumes and suspends by name alone, so only this read guards against a replaced actor.
     actor = driver.actor(ActorName(instance.agent.namespace, member.actor), _READ_SECONDS)
     if actor is None or actor.state is ActorState.DELETING or compare_actor(member, actor) is Match.FOREIGN:
         return None

@@ -1,8 +1,8 @@
 """Pause one idle instance, without suspending an actor that a new message has just begun to use.
 
-A replica claims the instance with a lease in the database, suspends its actors and releases the lease. A
-message that arrives in between waits for that, on any replica. Uploading a snapshot can take longer than the
-lease lasts, so a background job renews it.
+A replica reads the instance's actors, claims the instance with a lease in the database, suspends the actors
+and releases the lease. A message that arrives during the lease waits for its end, on any replica. Uploading a
+snapshot can take longer than the lease lasts, so a background job renews it.
 
 A paused instance stays READY. Only its actors are suspended, and the next message resumes them.
 """
@@ -15,9 +15,10 @@ from contextlib import suppress
 from functools import partial
 from typing import Final
 
+from kagent_apply.backends.driver import ObservedActor
 from kagent_apply.common.background import FailureLog, PeriodicJob, for_each_at_once
 from kagent_apply.model.errors import DriverError
-from kagent_apply.model.instance import Instance
+from kagent_apply.model.instance import Instance, InstanceName
 from kagent_apply.sandboxes.lease import HeldLease, LeaseLostError, lease_time
 from kagent_apply.sandboxes.lookup import InstanceActors
 from kagent_apply.store.idle import IdleInstance, IdleStore
@@ -25,7 +26,8 @@ from kagent_apply.store.interface import LeaseRequest
 
 _LOGGER: Final = logging.getLogger(__name__)
 PAUSE_FAILURES: Final = FailureLog("cannot suspend an idle instance; will retry")
-_PING_SECONDS: Final = 10.0
+
+_FoundActors = dict[str, ObservedActor | None]
 
 
 class InstancePauser:
@@ -43,7 +45,9 @@ class InstancePauser:
         # After an error, the lease expires, and the instance is claimed again.
         with PAUSE_FAILURES, suppress(LeaseLostError):
             # The claim makes messages wait on every replica, so one that is cut off must not get that far.
-            self._actors.driver.ping(_PING_SECONDS)
+            # Reading the actors first guards against that. The answers still hold after the claim, which
+            # fails if any replica has used the instance since it was listed.
+            actors = self._actors.find_all(InstanceName(idle.agent.namespace, idle.id))
             request = LeaseRequest(secrets.token_hex(16), self._lease_seconds)
             lease = HeldLease(request.seconds, lease_time())
             instance = self._store.claim_idle(idle, request)
@@ -52,20 +56,20 @@ class InstancePauser:
             self._leases[lease] = idle.id, request
             try:
                 with lease.guard():
-                    suspended = self._suspend_actors(instance)
+                    suspended = self._suspend_actors(instance, actors)
             finally:
                 del self._leases[lease]
             self._store.release_idle(idle, request.holder, suspended=suspended)
         return suspended
 
-    def _suspend_actors(self, instance: Instance) -> bool:
+    def _suspend_actors(self, instance: Instance, actors: _FoundActors) -> bool:
         # A message waits for the whole pause, so that must take no longer than its slowest upload.
         paths = [member.path for member in instance.members]
-        return all(for_each_at_once(partial(self._suspend_actor, instance), paths))
+        return all(for_each_at_once(partial(self._suspend_actor, instance, actors), paths))
 
-    def _suspend_actor(self, instance: Instance, path: str) -> bool:
+    def _suspend_actor(self, instance: Instance, actors: _FoundActors, path: str) -> bool:
         try:
-            self._actors.suspend(instance, path)
+            self._actors.suspend_found(instance, path, actors.get(path))
         except DriverError as error:
             fields = {"instance": instance.id, "error": error.message}
             _LOGGER.warning("cannot suspend an idle agent", extra=fields)

@@ -86,21 +86,21 @@ def test_pause_suspends_all_sandboxes_at_once() -> None:
     tree = instance()
     assert len(tree.members) > 1
     all_have_begun = threading.Barrier(len(tree.members))
-    actors = Mock(suspend=lambda _instance, _path: all_have_begun.wait(60))
+    actors = Mock(suspend_found=lambda *_: all_have_begun.wait(60))
     assert InstancePauser(Mock(claim_idle=lambda *_: tree), actors, lease_seconds=120).pause(Mock())
 
 
 def test_suspension_of_an_idle_instance_stops_when_its_lease_is_lost() -> None:
     suspended: list[str] = []
 
-    def suspend(_instance: object, path: str) -> None:
+    def suspend(_instance: object, path: str, _actor: object) -> None:
         pauser._renew_leases()
         if check := CALL_CHECK.get():
             check()
         suspended.append(path)
 
     store = Mock(claim_idle=lambda *_: instance(), renew_idle=lambda *_: False)
-    pauser = InstancePauser(store, Mock(suspend=suspend), lease_seconds=120)
+    pauser = InstancePauser(store, Mock(suspend_found=suspend), lease_seconds=120)
     assert not pauser.pause(Mock())
     assert not suspended
 

@@ -109,7 +109,7 @@ def test_answer_waits_for_a_worker_until_it_is_canceled(pool: Pool) -> None:
 
 @pytest.mark.usefixtures("impatient")
 def test_message_waits_for_a_pause_that_has_begun(pool: Pool, monkeypatch: pytest.MonkeyPatch) -> None:
-    begun, needed, suspend = threading.Event(), threading.Event(), InstanceActors.suspend
+    begun, needed, suspend = threading.Event(), threading.Event(), InstanceActors.suspend_found
 
     def suspend_slowly(*arguments: Any) -> None:
         begun.set()
@@ -120,7 +120,7 @@ def test_message_waits_for_a_pause_that_has_begun(pool: Pool, monkeypatch: pytes
         needed.set()
         return True
 
-    monkeypatch.setattr(InstanceActors, "suspend", suspend_slowly)
+    monkeypatch.setattr(InstanceActors, "suspend_found", suspend_slowly)
     monkeypatch.setattr(IdleSuspender, "_is_in", is_in_pool)
     pool.control.workers, caller = 1, pool.replica(idle_timeout=0.1)
     pool.stack.callback(needed.set)
