@@ -24,7 +24,7 @@ from tests.polling import wait_until
 
 MAX_FOR_CREATION = 8
 MAX_FOR_TURN = 20
-MAX_FOR_WAKE_AND_PAUSE = 7
+MAX_FOR_WAKE_AND_PAUSE = 5
 _CALLS = 30
 _WAKES = 10
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Iterable
 from functools import partial
 from typing import Final
 
@@ -10,7 +10,7 @@ from google.protobuf.message import Message
 
 from kagent_apply.backends.channels import StatusError, Transport
 from kagent_apply.backends.driver import ActorName, ObservedActor
-from kagent_apply.backends.substrate.actors import describe_actor
+from kagent_apply.backends.substrate.actors import describe_actor, require_actor
 from kagent_apply.backends.substrate.calls import (
     RetryBudget,
     build_call,
@@ -32,30 +32,42 @@ _ACTOR_GONE_CODES: Final = frozenset({"NOT_FOUND", "FAILED_PRECONDITION"})
 
 def write_policy(
     transport: Transport,
-    name: ActorName,
-    find: Callable[[], ObservedActor],
+    actor: ObservedActor,
     rules: ateapi_v1_pb2.EgressPolicyTemplate,
     deadline: RetryBudget,
-) -> None:
-    """Create or update an actor's egress policy until it matches `rules`.
+) -> ObservedActor:
+    """Create or update an actor's egress policy until it matches `rules`. Return the actor as last seen.
 
-    `find` reads the actor and must raise if it no longer exists. The policy RPCs take only a name, which a
-    new actor could reuse. The caller must therefore check the actor's UID before and after this call.
+    The policy RPCs take only a name, which a new actor could reuse, so the actor's UID is checked before and
+    after a write. A policy that already matches needs no such check, because Substrate deletes a policy
+    together with its actor:
+    https://github.com/agent-substrate/substrate/blob/v1.1.0/cmd/ateapi/internal/store/atepg/migrations/000001_initial.sql#L34-L43
+
+    Raises:
+        ActorGoneError: The policy had to be written, but the actor is missing, replaced or being deleted.
     """
+    name = actor.name
     request = ateapi_v1_pb2.GetActorEgressPolicyRequest(actor=object_ref(name), name=POLICY_NAME)
     read = partial(read_resource, transport, build_call(describe_actor(name), request), deadline)
-    # Every wake comes here, and nearly always finds the right policy. A refused write would cost a backoff.
+    find = partial(require_actor, transport, actor, deadline)
+    # This read guards against a policy that somebody has edited, and a replacement's actor, which has none
+    # yet. Every wake comes here, and nearly always finds the right one. A refused write would cost a backoff.
     current: ateapi_v1_pb2.EgressPolicy | None = read()
+    if current is not None and _has_rules(current, rules):
+        return actor
+
+    find()  # Someone else's actor must not get these rules, which inject our credentials.
     while current is None or not _has_rules(current, rules):
         call = build_call(describe_actor(name), _policy_request(name, rules, current))
         reply = call_once(transport, call, deadline)
         if not isinstance(reply, StatusError):
             _verify_policy(reply, rules, name)
-            return
+            break
         if reply.code in _ACTOR_GONE_CODES:
             find()
         pause_before_read_back(call, reply, deadline, conflicts={"ALREADY_EXISTS", "NOT_FOUND"})
-        current = read()
+        current = read()  # The write may have taken effect although its reply was lost.
+    return find()  # The reply to a write does not say which actor got the policy.
 
 
 def _has_rules(current: ateapi_v1_pb2.EgressPolicy, rules: ateapi_v1_pb2.EgressPolicyTemplate) -> bool:

@@ -141,6 +141,7 @@ class Transition:
         reply = call_once(self.transport, call, self.deadline)
         if isinstance(reply, StatusError):
             return self._handle_error(reply, method, actor)
+        # The reply states the actor's UID and state, so only a surprise needs another read.
         after = read_actor(reply, actor.name)
         if after.uid == actor.uid and after.state in FINAL_STATES[self.goal]:
             return after
