@@ -8,19 +8,32 @@ scan over one list. If a request has several labels, each ID is then looked up i
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from datetime import datetime
 from functools import cache
 from typing import Any, Final
 
-from sqlalchemy import ColumnElement, Connection, Select, TextClause, bindparam, delete, select, text
+from sqlalchemy import (
+    ColumnElement,
+    Connection,
+    RowMapping,
+    Select,
+    TextClause,
+    bindparam,
+    delete,
+    select,
+    text,
+)
 
 from kagent_apply.model.instance import Instance
 from kagent_apply.model.requests import Page
-from kagent_apply.store.queries import SELECT_INSTANCE
+from kagent_apply.store.queries import LAST_TASK_USE, SELECT_INSTANCE, read_last_use
 from kagent_apply.store.schema import INSTANCE, IS_AWAKE, LISTING, listing_keys, matching_keys, read_instance
 
 _SHORT_LIST_SIZE: Final = 1000
 """A filter on instances is cheap to scan if it has at most this many matches after the previous page."""
 
+_SELECT_LISTED: Final = SELECT_INSTANCE.add_columns(LAST_TASK_USE)
 _DELETE_LISTING: Final = delete(LISTING).where(
     LISTING.c.instance == bindparam("owner"), LISTING.c.key.in_(bindparam("keys", expanding=True))
 )
@@ -31,6 +44,14 @@ _PROBE_LIST_LENGTH: Final = (
     .offset(_SHORT_LIST_SIZE)
     .limit(1)
 )
+
+
+@dataclass(frozen=True, slots=True)
+class ListedInstance:
+    """An instance on a page, and the time that `SqlStore.last_use` would give for it."""
+
+    instance: Instance
+    used_at: datetime
 
 
 def index_instance(connection: Connection, instance: Instance) -> None:
@@ -53,25 +74,26 @@ def _insert_statement(lists: int) -> TextClause:
 
 def list_instances(
     connection: Connection, namespace: str, creator: str | None, match_labels: Mapping[str, str], page: Page
-) -> Sequence[Instance]:
+) -> Sequence[ListedInstance]:
     """Return up to `page.limit + 1` matching instances, ordered by ID."""
     keys = sort_short_lists_first(connection, matching_keys(namespace, creator, match_labels), page.after)
     rows = connection.execute(page_statement(len(keys)), page_values(keys, page)).mappings()
-    return [read_instance(row) for row in rows]
+    return [_read_listed(row) for row in rows.all()]  # Iterating would fetch each row by itself.
 
 
 def list_awake(
     connection: Connection, namespace: str, creator: str | None, match_labels: Mapping[str, str], page: Page
-) -> Sequence[Instance]:
+) -> Sequence[ListedInstance]:
     """Do what `list_instances` does, but only for the instances that hold or wait for workers."""
     # There are few. If the database filtered and sorted them, it might scan another index instead.
-    awake = map(read_instance, connection.execute(SELECT_INSTANCE.where(IS_AWAKE)).mappings().all())
+    awake = map(_read_listed, connection.execute(_SELECT_LISTED.where(IS_AWAKE)).mappings().all())
     found = []
-    for instance in awake:
+    for listed in awake:
+        instance = listed.instance
         is_in_scope = instance.agent.namespace == namespace and creator in (None, instance.creator)
         if is_in_scope and instance.id > page.after and match_labels.items() <= instance.labels.items():
-            found.append(instance)
-    return sorted(found, key=lambda instance: instance.id)[: page.limit + 1]
+            found.append(listed)
+    return sorted(found, key=lambda listed: listed.instance.id)[: page.limit + 1]
 
 
 def sort_short_lists_first(connection: Connection, keys: Sequence[bytes], after: str) -> Sequence[bytes]:
@@ -101,13 +123,17 @@ def page_statement(lists: int) -> Select[Any]:
         .limit(bindparam("limit"))
         .subquery("ids")
     )
-    return SELECT_INSTANCE.join_from(ids, INSTANCE, INSTANCE.c.id == ids.c.instance).order_by(INSTANCE.c.id)
+    return _SELECT_LISTED.join_from(ids, INSTANCE, INSTANCE.c.id == ids.c.instance).order_by(INSTANCE.c.id)
 
 
 def page_values(keys: Sequence[bytes], page: Page) -> dict[str, Any]:
     """Return the bind parameters for `page_statement`."""
     values = {f"key{index}": key for index, key in enumerate(keys)}
     return {**values, "after": page.after, "limit": page.limit + 1}
+
+
+def _read_listed(row: RowMapping) -> ListedInstance:
+    return ListedInstance(read_instance(row), read_last_use(row))
 
 
 def _is_long(connection: Connection, key: bytes, after: str) -> bool:

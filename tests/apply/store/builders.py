@@ -109,6 +109,12 @@ def insert_ready(store: SqlStore, prepared: PreparedRevision | None = None, crea
     return after
 
 
+def read_page(
+    store: SqlStore, namespace: str, creator: str | None, labels: Mapping[str, str], page: Page
+) -> list[Instance]:
+    return [listed.instance for listed in store.instances(namespace, creator, labels, page)]
+
+
 def delete(store: SqlStore, found: Instance) -> Instance | None:
     return store.replace(found, with_state(found, State.DELETED), None)
 

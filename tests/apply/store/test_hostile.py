@@ -11,7 +11,7 @@ from kagent_apply.model.instance import InstanceName
 from kagent_apply.model.requests import Page
 from kagent_apply.store.interface import LeaseRequest, StoreError
 from kagent_apply.store.sql import SqlStore
-from tests.apply.store.builders import FIRST_PAGE, LEASE, delete, instance, name, revision
+from tests.apply.store.builders import FIRST_PAGE, LEASE, delete, instance, name, read_page, revision
 
 STORABLE = {
     "quotes": """'; DROP TABLE instance; --"\\""",
@@ -36,11 +36,11 @@ def test_hostile_text_round_trips(store: SqlStore, text: str) -> None:
     assert found.lease is not None
     assert found.lease.holder == text
     assert store.find_by_request(text, "payments", text or "r") == found
-    assert store.instances("payments", text, {text: text, "team": text}, FIRST_PAGE) == [found]
-    assert store.instances("payments", text + " ", {}, FIRST_PAGE) == []
+    assert read_page(store, "payments", text, {text: text, "team": text}, FIRST_PAGE) == [found]
+    assert read_page(store, "payments", text + " ", {}, FIRST_PAGE) == []
     assert store.release(text) == 1
     assert delete(store, found) is not None
-    assert store.instances("payments", text, {}, FIRST_PAGE) == []
+    assert read_page(store, "payments", text, {}, FIRST_PAGE) == []
 
 
 @pytest.mark.parametrize("text", UNSTORABLE.values(), ids=list(UNSTORABLE))
@@ -58,13 +58,13 @@ def test_json_labels_accept_unstorable_text(store: SqlStore, text: str) -> None:
     prepared = revision(labels={"team": text})
     new = instance(prepared)
     assert store.reserve(new, prepared, LEASE)
-    assert [one.id for one in store.instances("payments", None, {"team": text}, FIRST_PAGE)] == [new.id]
+    assert [one.id for one in read_page(store, "payments", None, {"team": text}, FIRST_PAGE)] == [new.id]
     assert store.revision(new.agent, new.revision) == prepared
 
 
 QUERIES: list[Callable[[SqlStore, str], object]] = [
     lambda store, text: store.instance(InstanceName("payments", text)),
-    lambda store, text: store.instances("payments", None, {}, Page(50, text)),
+    lambda store, text: read_page(store, "payments", None, {}, Page(50, text)),
     lambda store, text: store.release(text),
 ]
 

@@ -35,6 +35,7 @@ from tests.apply.store.builders import (
     insert_ready,
     instance,
     name,
+    read_page,
     revision,
     with_state,
 )
@@ -97,7 +98,7 @@ def test_duplicate_request_id_stores_nothing(store: SqlStore) -> None:
     found = insert_creating(store)
     assert not store.reserve(instance(revision(SECOND), request_id=found.request_id), revision(SECOND), LEASE)
     assert store.revision(AGENT, SECOND) is None
-    assert [one.id for one in store.instances("payments", None, {}, FIRST_PAGE)] == [found.id]
+    assert [one.id for one in read_page(store, "payments", None, {}, FIRST_PAGE)] == [found.id]
 
 
 STATUSES = [
@@ -175,7 +176,7 @@ def test_timestamps_are_returned_in_utc(store: SqlStore) -> None:
 def test_rejects_naive_timestamp(store: SqlStore) -> None:
     with pytest.raises((ValueError, StoreError)):
         store.reserve(instance(at=datetime(2026, 1, 1)), revision(), LEASE)
-    assert not store.instances("payments", None, {}, FIRST_PAGE)
+    assert not read_page(store, "payments", None, {}, FIRST_PAGE)
 
 
 def test_ping_succeeds(store: SqlStore) -> None:

@@ -10,7 +10,7 @@ import pytest
 from kagent_apply.model.instance import Instance
 from kagent_apply.model.requests import Page
 from kagent_apply.store.sql import SqlStore
-from tests.apply.store.builders import ABSENT, FIRST_PAGE, delete, insert_ready, revision
+from tests.apply.store.builders import ABSENT, FIRST_PAGE, delete, insert_ready, read_page, revision
 
 SETS: list[dict[str, str]] = [
     {},
@@ -39,7 +39,7 @@ def pages(store: SqlStore, creator: str | None, labels: Mapping[str, str], limit
     """Yield the instance IDs from all pages."""
     after = ""
     while True:
-        found = store.instances("payments", creator, labels, Page(limit, after))
+        found = read_page(store, "payments", creator, labels, Page(limit, after))
         assert len(found) <= limit + 1
         yield from (one.id for one in found[:limit])
         if len(found) <= limit:
@@ -58,11 +58,11 @@ def test_pages_contain_exactly_the_matching_instances(store: SqlStore, stored: l
 
 
 def test_page_contains_complete_instances(store: SqlStore, stored: list[Instance]) -> None:
-    assert store.instances("payments", None, {}, FIRST_PAGE) == stored
-    assert store.instances("billing", None, {}, FIRST_PAGE) == []
+    assert read_page(store, "payments", None, {}, FIRST_PAGE) == stored
+    assert read_page(store, "billing", None, {}, FIRST_PAGE) == []
 
 
 @pytest.mark.parametrize("after", ["", "00000000-0000-0000-0000-000000000000", ABSENT, "zz", "'"])
 def test_page_can_start_after_unknown_id(store: SqlStore, stored: list[Instance], after: str) -> None:
     expected = [one for one in stored if one.id > after]
-    assert store.instances("payments", None, {}, Page(50, after)) == expected
+    assert read_page(store, "payments", None, {}, Page(50, after)) == expected

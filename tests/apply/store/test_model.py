@@ -18,7 +18,7 @@ from kagent_apply.model.instance import Instance, Lease, LifecycleStatus, Operat
 from kagent_apply.model.requests import Page
 from kagent_apply.store.interface import LeaseRequest
 from kagent_apply.store.sql import open_store
-from tests.apply.store.builders import AGENT, FIRST, SECOND, instance, name, revision
+from tests.apply.store.builders import AGENT, FIRST, SECOND, instance, name, read_page, revision
 from tests.postgresql import PostgreSQL
 from tests.support import repeats
 
@@ -130,7 +130,7 @@ class StoreMachine(RuleBasedStateMachine):
             for one in self.live_instances()
             if one.id > after and creator in (None, one.creator) and labels.items() <= one.labels.items()
         ]
-        assert self.store.instances("payments", creator, labels, Page(limit, after)) == expected[: limit + 1]
+        assert read_page(self.store, "payments", creator, labels, Page(limit, after)) == expected[: limit + 1]
 
     @rule()
     def compare(self) -> None:

@@ -11,7 +11,7 @@ from kagent_apply.model.owner import Owner
 from kagent_apply.model.task import Event, NewTask, Status, Stop, StoredTask
 from kagent_apply.store.sql import SqlStore
 from kagent_apply.store.tasks import TaskStore
-from tests.apply.store.builders import AGENT, LEASE, insert_ready, insert_turn, with_state
+from tests.apply.store.builders import AGENT, FIRST_PAGE, LEASE, insert_ready, insert_turn, with_state
 
 
 def start_turn(store: SqlStore, instance: Instance, micros: int = 1) -> StoredTask:
@@ -46,7 +46,7 @@ def test_waiting_tasks_are_those_that_accept_an_answer(store: SqlStore) -> None:
 def test_last_use_is_the_time_from_which_retention_counts(store: SqlStore, stop: Stop, hours: int) -> None:
     tasks = TaskStore(store.database)
     instance = insert_ready(store)
-    assert store.last_uses([instance]) == {instance.id: instance.created_at}
+    assert store.last_use(instance) == instance.created_at
 
     def micros_after(hours: int) -> int:
         return round((instance.created_at + timedelta(hours=hours)).timestamp() * 1e6)
@@ -56,7 +56,9 @@ def test_last_use_is_the_time_from_which_retention_counts(store: SqlStore, stop:
     tasks.cancel(task.key, stop)
     assert tasks.finish(LEASE.holder, Event(task.key, 2, b"end"), Status(5, micros_after(3)), b"end")
 
-    used_at = store.last_uses([instance])[instance.id]
-    assert used_at == instance.created_at + timedelta(hours=hours)
+    used_at = instance.created_at + timedelta(hours=hours)
+    assert store.last_use(instance) == used_at
+    for find in store.instances, store.awake_instances:
+        assert [listed.used_at for listed in find(AGENT.namespace, None, {}, FIRST_PAGE)] == [used_at]
     assert store.find_idle(used_at - timedelta(seconds=1)) is None
     assert store.find_idle(used_at + timedelta(seconds=1)) is not None

@@ -19,6 +19,7 @@ from tests.apply.store.builders import (
     insert_ready,
     instance,
     name,
+    read_page,
     revision,
     with_state,
 )
@@ -60,7 +61,7 @@ def test_stale_deletion_removes_nothing(store: SqlStore) -> None:
     store.replace(found, with_state(found, State.SUSPENDED), None)
     assert delete(store, found) is None
     assert store.revision(AGENT, FIRST) == revision()
-    assert store.instances("payments", None, {}, FIRST_PAGE)
+    assert read_page(store, "payments", None, {}, FIRST_PAGE)
 
 
 def test_actor_templates_exclude_deleted_instances(store: SqlStore) -> None:
