@@ -3,9 +3,9 @@
 An agent is *settled* if its latest revision is ready, and the database serves exactly that revision. Nothing
 needs doing for such an agent until its entry in the source changes, so a poll skips it.
 
-A *full pass* visits every agent. It is made after a change that can concern any of them, such as a new epoch,
-a stop or an outage. It is also made once a minute, to repair what no poll could have noticed, as when a
-database has lost its latest writes in a failover.
+A *full pass* visits every agent. It is made after a change that can concern any of them, such as a commit, a
+new epoch, a stop or an outage. It is also made about once a minute, to repair what no poll could have
+noticed, as when another replica has died between two of its own polls.
 """
 
 from __future__ import annotations

@@ -23,7 +23,7 @@ from kagent_apply.backends.driver import (
     compare_actor,
 )
 from kagent_apply.common.background import for_each_at_once
-from kagent_apply.model.errors import ActorGoneError, TemplateNotReadyError
+from kagent_apply.model.errors import ActorGoneError, DriverError, TemplateNotReadyError
 from kagent_apply.model.instance import (
     AgentName,
     Instance,
@@ -37,6 +37,9 @@ from kagent_apply.store.sql import SqlStore
 
 _READ_SECONDS: Final = 60.0
 _CACHED_REVISIONS: Final = 256
+
+FoundActors = dict[str, ObservedActor | DriverError | None]
+"""The actor at each sub-agent path. It is None if it is gone, and an error if it could not be read."""
 
 
 class InstanceActors:
@@ -70,12 +73,19 @@ class InstanceActors:
         instance = self.reread(instance)
         self.suspend_found(instance, path, find_own_actor(self.driver, instance, instance.member(path)))
 
-    def find_all(self, name: InstanceName) -> dict[str, ObservedActor | None]:
-        """Return what `find_own_actor` finds at each sub-agent path of an instance. Raises DriverError."""
+    def find_all(self, name: InstanceName, timeout: float) -> FoundActors:
+        """Return what `find_own_actor` finds at each sub-agent path of an instance, or how it fails."""
         instance = self.store.instance(name)
         if instance is None:
             return {}
-        actors = for_each_at_once(partial(find_own_actor, self.driver, instance), instance.members)
+
+        def find(member: Member) -> ObservedActor | DriverError | None:
+            try:
+                return find_own_actor(self.driver, instance, member, timeout)
+            except DriverError as error:
+                return error
+
+        actors = for_each_at_once(find, instance.members)
         return {member.path: actor for member, actor in zip(instance.members, actors, strict=True)}
 
     def suspend_found(self, instance: Instance, path: str, actor: ObservedActor | None) -> None:
@@ -114,10 +124,12 @@ def can_catch_up(member: PreparedMember) -> bool:
     return read_container(member.manifest).runs_kagent_runtime
 
 
-def find_own_actor(driver: ActorDriver, instance: Instance, member: Member) -> ObservedActor | None:
+def find_own_actor(
+    driver: ActorDriver, instance: Instance, member: Member, timeout: float = _READ_SECONDS
+) -> ObservedActor | None:
     """Read a member's actor. Return None if it is gone, or if another one has taken its name."""
     # Substrate 1.0 resumes and suspends by name alone, so only this read guards against a replaced actor.
-    actor = driver.actor(ActorName(instance.agent.namespace, member.actor), _READ_SECONDS)
+    actor = driver.actor(ActorName(instance.agent.namespace, member.actor), timeout)
     if actor is None or actor.state is ActorState.DELETING or compare_actor(member, actor) is Match.FOREIGN:
         return None
     return actor

@@ -15,19 +15,17 @@ from contextlib import suppress
 from functools import partial
 from typing import Final
 
-from kagent_apply.backends.driver import ObservedActor
 from kagent_apply.common.background import FailureLog, PeriodicJob, for_each_at_once
 from kagent_apply.model.errors import DriverError
 from kagent_apply.model.instance import Instance, InstanceName
 from kagent_apply.sandboxes.lease import HeldLease, LeaseLostError, lease_time
-from kagent_apply.sandboxes.lookup import InstanceActors
+from kagent_apply.sandboxes.lookup import FoundActors, InstanceActors
 from kagent_apply.store.idle import IdleInstance, IdleStore
 from kagent_apply.store.interface import LeaseRequest
 
 _LOGGER: Final = logging.getLogger(__name__)
 PAUSE_FAILURES: Final = FailureLog("cannot suspend an idle instance; will retry")
-
-_FoundActors = dict[str, ObservedActor | None]
+_READ_SECONDS: Final = 10.0
 
 
 class InstancePauser:
@@ -47,7 +45,10 @@ class InstancePauser:
             # The claim makes messages wait on every replica, so one that is cut off must not get that far.
             # Reading the actors first guards against that. The answers still hold after the claim, which
             # fails if any replica has used the instance since it was listed.
-            actors = self._actors.find_all(InstanceName(idle.agent.namespace, idle.id))
+            actors = self._actors.find_all(InstanceName(idle.agent.namespace, idle.id), _READ_SECONDS)
+            # If Substrate still answers, an unreadable actor must not keep the others on their workers.
+            if any(isinstance(actor, DriverError) for actor in actors.values()):
+                self._actors.driver.ping(_READ_SECONDS)
             request = LeaseRequest(secrets.token_hex(16), self._lease_seconds)
             lease = HeldLease(request.seconds, lease_time())
             instance = self._store.claim_idle(idle, request)
@@ -62,14 +63,17 @@ class InstancePauser:
             self._store.release_idle(idle, request.holder, suspended=suspended)
         return suspended
 
-    def _suspend_actors(self, instance: Instance, actors: _FoundActors) -> bool:
+    def _suspend_actors(self, instance: Instance, actors: FoundActors) -> bool:
         # A message waits for the whole pause, so that must take no longer than its slowest upload.
         paths = [member.path for member in instance.members]
         return all(for_each_at_once(partial(self._suspend_actor, instance, actors), paths))
 
-    def _suspend_actor(self, instance: Instance, actors: _FoundActors, path: str) -> bool:
+    def _suspend_actor(self, instance: Instance, actors: FoundActors, path: str) -> bool:
+        actor = actors.get(path)
         try:
-            self._actors.suspend_found(instance, path, actors.get(path))
+            if isinstance(actor, DriverError):
+                raise actor
+            self._actors.suspend_found(instance, path, actor)
         except DriverError as error:
             fields = {"instance": instance.id, "error": error.message}
             _LOGGER.warning("cannot suspend an idle agent", extra=fields)

@@ -42,6 +42,7 @@ def write_policy(
     after a write. A policy that already matches needs no such check, because Substrate deletes a policy
     together with its actor:
     https://github.com/agent-substrate/substrate/blob/v1.1.0/cmd/ateapi/internal/store/atepg/migrations/000001_initial.sql#L34-L43
+    Nothing is changed in that case, and the reply to the next resume says whether the actor is still ours.
 
     Raises:
         ActorGoneError: The policy had to be written, but the actor is missing, replaced or being deleted.
@@ -50,8 +51,8 @@ def write_policy(
     request = ateapi_v1_pb2.GetActorEgressPolicyRequest(actor=object_ref(name), name=POLICY_NAME)
     read = partial(read_resource, transport, build_call(describe_actor(name), request), deadline)
     find = partial(require_actor, transport, actor, deadline)
-    # This read guards against a policy that somebody has edited, and a replacement's actor, which has none
-    # yet. Every wake comes here, and nearly always finds the right one. A refused write would cost a backoff.
+    # This read guards against a policy that somebody has edited, and against a new actor that has none yet.
+    # Every wake comes here, and nearly always finds the right policy. A refused write would cost a backoff.
     current: ateapi_v1_pb2.EgressPolicy | None = read()
     if current is not None and _has_rules(current, rules):
         return actor

@@ -13,6 +13,7 @@ from kagent_apply.model.instance import AgentName, PreparedRevision
 from kagent_apply.revisions.epochs import Epochs
 from kagent_apply.revisions.index import RevisionIndex
 from kagent_apply.revisions.source import PairEntry, SourceSnapshot
+from kagent_apply.revisions.status import Readiness
 from kagent_apply.revisions.verified import VerifiedRevision
 from kagent_apply.store.epochs import EpochStore
 from kagent_apply.store.interface import StoreUnavailableError
@@ -106,8 +107,19 @@ def test_unready_agent_shows_what_another_replica_serves(fleet: Fleet) -> None:
 def test_revert_replaces_a_revision_that_only_another_replica_saw(fleet: Fleet) -> None:
     fleet.database.swap_served("cluster", "first", revision("second", agent=EDITED), "")
     fleet.apply(revision("first", agent=EDITED))
-    fleet.settle()
+    fleet.index._poll()
+    assert fleet.index.statuses[EDITED].readiness is Readiness.UNKNOWN
+    assert fleet.index._refresh_requested.is_set()
+    fleet.index._poll()
     assert fleet.read_served()[EDITED] == "first"
+
+
+def test_commit_removes_an_agent_that_only_another_replica_saw(fleet: Fleet) -> None:
+    fleet.database.swap_served("cluster", "", revision("first"), "")
+    for agent in AGENTS:
+        fleet.apply(revision("first", agent=agent))
+    fleet.index.refresh()
+    assert list(fleet.read_served()) == AGENTS
 
 
 def test_new_labels_are_stored_even_if_their_confirmation_is_late(fleet: Fleet) -> None:
