@@ -86,7 +86,7 @@ def test_pause_suspends_all_sandboxes_at_once() -> None:
     tree = instance()
     assert len(tree.members) > 1
     all_have_begun = threading.Barrier(len(tree.members))
-    actors = Mock(suspend_found=lambda *_: all_have_begun.wait(60))
+    actors = Mock(find_all=lambda *_: {}, suspend_found=lambda *_: all_have_begun.wait(60))
     assert InstancePauser(Mock(claim_idle=lambda *_: tree), actors, lease_seconds=120).pause(Mock())
 
 
@@ -100,7 +100,7 @@ def test_suspension_of_an_idle_instance_stops_when_its_lease_is_lost() -> None:
         suspended.append(path)
 
     store = Mock(claim_idle=lambda *_: instance(), renew_idle=lambda *_: False)
-    pauser = InstancePauser(store, Mock(suspend_found=suspend), lease_seconds=120)
+    pauser = InstancePauser(store, Mock(find_all=lambda *_: {}, suspend_found=suspend), lease_seconds=120)
     assert not pauser.pause(Mock())
     assert not suspended
 
