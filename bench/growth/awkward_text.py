@@ -1,7 +1,8 @@
-"""Check that repetitive text cannot stall the YAML writer or the search for credentials.
+"""Check that repetitive text cannot stall the YAML writer, or a search for credentials or placeholders.
 
-The server writes each applied object again to verify it, and the renderer searches every prompt. Both get
-their text from people whom we do not trust, so a quadratic expression would let one team stop the others.
+The server writes each applied object again to verify it, and searches it for placeholder images. The renderer
+searches every prompt. Both get their text from people whom we do not trust, so a quadratic expression would
+let one team stop the others.
 """
 
 from __future__ import annotations
@@ -12,6 +13,7 @@ from functools import partial
 from pathlib import Path
 
 from bench.growth.results import Result, Size, alternate, ratio_result
+from kagent_apply.model.instance import AgentName, PreparedMember, PreparedRevision
 from kagent_render.common.formats.yaml_writer import dump_yaml
 from kagent_render.redaction.detection import find_credentials
 from kagent_render.redaction.evidence import locate_evidence, locate_prose_evidence
@@ -43,7 +45,12 @@ _UNITS = (
 def awkward_text(_directory: Path, size: Size) -> Iterator[Result]:
     """Compare texts of 50 KB with texts of 5 KB. Each text repeats one of the units."""
     length = size.templates * _CHARACTERS_PER_TEMPLATE
-    for name, process in (("writing YAML", dump_yaml), ("finding credentials", _search)):
+    processes = {
+        "writing YAML": dump_yaml,
+        "finding credentials": _search,
+        "finding placeholders": _find_placeholders,
+    }
+    for name, process in processes.items():
         large, small = partial(_measure, process, length * size.factor), partial(_measure, process, length)
         label = f"CPU time of {name}, {size.factor} times the awkward text"
         yield ratio_result(label, alternate(large, small, size.rounds), LIMIT, f"{length:,} characters each")
@@ -55,6 +62,12 @@ def _search(text: str) -> None:
     locate_evidence("prompt", text)
     locate_evidence("token", text)
     list(find_credentials(text))
+
+
+def _find_placeholders(text: str) -> None:
+    manifest = f"image: runtime@sha256:{'0' * 64}\nvalue: {text}"
+    member = PreparedMember("", "agent", "", manifest.encode())
+    PreparedRevision(AgentName("team", "runtime", "agent"), "", "", {}, (member,)).placeholder_images()
 
 
 def _measure(process: Callable[[str], object], length: int) -> float:
