@@ -39,7 +39,7 @@ class SourceSnapshot:
 
     Attributes:
         pairs: The agents. A poll may skip one whose entry is the same object as in the previous snapshot.
-        complete: False if a Git object was unreadable, so that a retry may help.
+        complete: False if a Git object or a namespace was unreadable, and a retry may help.
         explain_absence: Given an agent that `pairs` lacks and its project's directory, says what could not
             be read. It returns None if the agent is really gone.
     """

@@ -122,6 +122,33 @@ def test_commit_removes_an_agent_that_only_another_replica_saw(fleet: Fleet) -> 
     assert list(fleet.read_served()) == AGENTS
 
 
+def test_slow_replica_does_not_remove_an_agent_that_was_restored(fleet: Fleet) -> None:
+    fleet.database.remove_served("cluster", EDITED, "first")  # A faster replica has seen the next commit.
+    for agent in AGENTS:
+        fleet.apply(revision("first", agent=agent))
+    fleet.remove(EDITED)
+
+    def poll_while_the_removal_is_reverted(_before: SourceSnapshot) -> SourceSnapshot:
+        fetched = fleet.snapshot
+        if EDITED not in fetched.pairs:
+            fleet.apply(revision("first", agent=EDITED))
+            fleet.database.swap_served("cluster", "", revision("first", agent=EDITED), "")
+        return fetched
+
+    fleet.source.poll = poll_while_the_removal_is_reverted
+    fleet.index._poll()
+    assert EDITED in fleet.read_served()
+
+
+def test_replica_that_cannot_read_a_namespace_shows_what_the_others_serve(fleet: Fleet) -> None:
+    fleet.snapshot = replace(fleet.snapshot, complete=False)
+    fleet.source.confirm = lambda _agents: []
+    fleet.settle()
+    fleet.database.swap_served("cluster", "first", revision("second", agent=EDITED), "")
+    fleet.index.refresh()
+    assert fleet.index.statuses[EDITED].serving == "second"
+
+
 def test_new_labels_are_stored_even_if_their_confirmation_is_late(fleet: Fleet) -> None:
     fleet.apply(revision("first", agent=EDITED, labels={"tier": "gold"}))
     with patch.object(fleet.source, "confirm", return_value=[]):

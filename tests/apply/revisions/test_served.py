@@ -94,6 +94,7 @@ def test_slow_poll_does_not_undo_a_later_one(upstream: MemoryRepository, replica
     upstream.commit(EMPTY)
     stale, other = upstream.tip(), MemoryRepository()
     other.commit(edition(2))
+    replica.index.request_refresh()  # Any other poll would read the ref again, and get the later commit.
     with patch.object(upstream, "tip", lambda: replica.restart(other).refresh() and stale):
         replica.index._poll()
     assert serving(replica) == SECOND
