@@ -69,7 +69,10 @@ class RevisionSource(Protocol):
         ...
 
     def confirm(self, agents: Iterable[AgentName]) -> Iterable[AgentName]:
-        """Return those `agents` whose state in the last poll is no older than the start of that poll."""
+        """Return those `agents` whose state in the last poll is no older than the start of that poll.
+
+        A source may leave some for another poll, which it then requests.
+        """
         ...
 
     def poll(self, before: SourceSnapshot) -> SourceSnapshot:
