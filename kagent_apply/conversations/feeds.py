@@ -16,7 +16,7 @@ from typing import Final, NamedTuple
 
 from a2a.types.a2a_pb2 import StreamResponse
 
-from kagent_apply.common.replies import ReplyBudget
+from kagent_apply.conversations.replies import ReplyBudget
 from kagent_apply.model.errors import instance_not_found, server_stopping
 from kagent_apply.store.tasks import MAX_BATCH_TASKS, TaskStore
 from kagent_runtime.protocol import is_final

@@ -4,9 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from dataclasses import dataclass
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from kagent_apply.model.instance import AgentAddress, AgentName
+from kagent_apply.model.task import WaitingTask
+
+MAX_NAMED_TASKS: Final = 100
+"""How many of the waiting tasks that a stop cancels it also names. The audit log has all of them."""
 
 
 class StoppedTemplate(NamedTuple):
@@ -49,3 +53,27 @@ class Stops:
                 if stopped.agent.namespace == agent.namespace and stopped.template == template:
                     return stopped.agent
         return None
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class StopReport:
+    """What a new stop has done.
+
+    Attributes:
+        stopped: The root agents that start no conversation any more.
+        partly_withdrawn: The root agents that keep running, because only other revisions of them are covered.
+        canceled: The first of the tasks that were waiting for approval or input.
+        is_truncated: Whether more tasks were waiting.
+    """
+
+    stopped: frozenset[AgentName]
+    partly_withdrawn: frozenset[AgentName]
+    canceled: tuple[WaitingTask, ...]
+    is_truncated: bool
+
+
+class StopListing(NamedTuple):
+    """The stops that are in force. With a `problem`, the database failed, and they are the last poll's."""
+
+    stops: Stops
+    problem: str = ""

@@ -9,15 +9,18 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import replace
 from functools import partial
-from typing import Protocol, runtime_checkable
+from typing import Final, Protocol, runtime_checkable
 
 from kagent_apply.model.instance import AgentAddress, AgentName, ObservedTemplate, PreparedRevision
+from kagent_apply.model.stops import Stops
 from kagent_apply.revisions.epochs import Epochs
 from kagent_apply.revisions.rollout import Rollout
 from kagent_apply.revisions.served import ServedRevisions
 from kagent_apply.revisions.source import SourceSnapshot
 from kagent_apply.revisions.status import Obstacle, PairStatus, Readiness, TemplateStatus
 from kagent_apply.revisions.templates import RevisionPreparer
+
+JUST_UNDONE: Final = "its stop has just been undone"
 
 
 @runtime_checkable
@@ -48,21 +51,23 @@ class Verdicts:
     def describe(self, agent: AgentName, snapshot: SourceSnapshot) -> PairStatus:
         """Return an agent's status, in which a stop comes before any other problem."""
         status = self._describe_revision(agent, snapshot)
-        stop = self.find_stop(agent, snapshot)
-        if stop is None:
-            return status
-        problem = f"an operator has stopped `{stop}`"
-        # Undoing the stop has no fallback, so the operator must see whether the repair is usable.
-        if status.readiness not in (Readiness.READY, Readiness.UNKNOWN):
-            problem += f"; {status.problem}"
-        return replace(status, problem=problem, readiness=Readiness.INVALID, obstacle=Obstacle.STOPPED)
+        stop = find_stop(agent, snapshot, self._epochs.stops)
+        return _mark_stopped(status, stop) if stop else status
 
-    def find_stop(self, agent: AgentName, snapshot: SourceSnapshot) -> AgentAddress | None:
-        """Return the stop that covers an agent's latest revision. A broken lock names no sub-agents."""
-        found = snapshot.pairs.get(agent)
-        if found is None or found.candidate is None:
-            return self._epochs.stops.find(agent)
-        return self._epochs.stops.find(agent, found.candidate.revision.templates.sub_agents)
+    def apply_stops(self, status: PairStatus, snapshot: SourceSnapshot, stops: Stops) -> PairStatus:
+        """Correct a status from the last poll, given the `stops` that are in force now."""
+        stop = find_stop(status.agent, snapshot, stops)
+        was_stopped = status.obstacle is Obstacle.STOPPED
+        if was_stopped and stop is None:
+            return replace(
+                status, problem=JUST_UNDONE, readiness=Readiness.UNKNOWN, obstacle=Obstacle.PENDING
+            )
+        if was_stopped or stop is None:
+            return status
+        # A parent may still serve an older revision that lacks the stopped sub-agent.
+        if stop == status.agent.address or status.serving == status.committed:
+            status = replace(status, serving="")
+        return _mark_stopped(status, stop)
 
     def complete(self, status: PairStatus, commit: str) -> PairStatus:
         """Add what changes while polls skip an agent: the commit, and which templates start cold."""
@@ -135,3 +140,19 @@ class Verdicts:
             yield TemplateStatus(
                 f"/{member.path}", member.actor_template, member.spec_digest, seen.uid, seen.ready
             )
+
+
+def find_stop(agent: AgentName, snapshot: SourceSnapshot, stops: Stops) -> AgentAddress | None:
+    """Return the stop that covers an agent's latest revision. A broken lock names no sub-agents."""
+    found = snapshot.pairs.get(agent)
+    if found is None or found.candidate is None:
+        return stops.find(agent)
+    return stops.find(agent, found.candidate.revision.templates.sub_agents)
+
+
+def _mark_stopped(status: PairStatus, stop: AgentAddress) -> PairStatus:
+    problem = f"an operator has stopped `{stop}`"
+    # Undoing the stop has no fallback, so the operator must see whether the repair is usable.
+    if status.readiness not in (Readiness.READY, Readiness.UNKNOWN):
+        problem += f"; {status.problem}"
+    return replace(status, problem=problem, readiness=Readiness.INVALID, obstacle=Obstacle.STOPPED)

@@ -69,6 +69,13 @@ class _Revision(NamedTuple):
     templates: RevisionTemplates
 
 
+class Covered(NamedTuple):
+    """A revision that a stop covers, whether or not it is stored."""
+
+    agent: AgentName
+    digest: str
+
+
 def is_stop(owner: AgentName) -> bool:
     """Return whether a row of `agent_epoch` is a stop, and not the epoch of an agent or a Harness."""
     return owner.harness == _NO_HARNESS
@@ -97,8 +104,8 @@ def read(connection: Connection) -> Stops:
     return parse(map(read_agent, connection.execute(_STOPS).mappings()))
 
 
-def add(connection: Connection, agent: AgentAddress, latest: Sequence[PreparedRevision]) -> set[AgentName]:
-    """Stop an agent, and return the root agents that this affects. If there are none, store nothing.
+def add(connection: Connection, agent: AgentAddress, latest: Sequence[PreparedRevision]) -> set[Covered]:
+    """Stop an agent, and return the revisions that this covers. If there are none, store nothing.
 
     `latest` are the revisions in the source, which may not be stored yet.
     """
@@ -145,7 +152,7 @@ def _lock_exclusively(connection: Connection) -> None:
 
 def _stop(
     connection: Connection, agents: Collection[AgentAddress], latest: Sequence[PreparedRevision]
-) -> set[AgentName]:
+) -> set[Covered]:
     """Withdraw the revisions that run `agents`, and store their stops unless there is no such revision."""
     known = _list_revisions(connection, {agent.namespace for agent in agents}, latest)
     templates = set(read(connection).templates)
@@ -156,17 +163,17 @@ def _stop(
             templates.add(StoppedTemplate(agent, root))
     stops = Stops(frozenset(agents), frozenset(each for each in templates if each.agent in agents))
 
-    affected = set()
+    covered = set()
     for revision in known:
         if stops.find(revision.agent, revision.templates.sub_agents):
             _withdraw(connection, revision.agent, revision.digest)
-            affected.add(revision.agent)
-    if affected:
+            covered.add(Covered(revision.agent, revision.digest))
+    if covered:
         for agent in stops.agents:
             _insert_stop(connection, agent.namespace, agent.name)
         for agent, template in stops.templates:
             _insert_stop(connection, agent.namespace, agent.name + _SEPARATOR + template)
-    return affected
+    return covered
 
 
 def _insert_stop(connection: Connection, namespace: str, name: str) -> None:

@@ -128,7 +128,7 @@ def test_stop_holds_while_a_replica_dies(source: Source, history: History) -> No
     doomed.kill()
     stopped_at = time.monotonic()
     with survivor.connect(60) as client:
-        assert len(client.stop_agent(NAMESPACE, STOPPED)) == 2
+        assert len(client.stop_agent(NAMESPACE, STOPPED).agents) == 2
     for name in "running", "parent's":
         assert history.wait(loops[name], survivor) == WITHDRAWN
     source.check_stopped(1)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from pathlib import Path
 from unittest.mock import patch
 
@@ -9,10 +10,14 @@ import pytest
 from sqlalchemy import Engine, event
 
 from kagent_apply.model.errors import RpcReason
-from kagent_apply.model.instance import AgentAddress
+from kagent_apply.model.instance import AgentAddress, RevisionTemplates
+from kagent_apply.model.stops import StopListing, Stops
 from kagent_apply.revisions.source import SourceSnapshot
 from kagent_apply.revisions.status import Obstacle
 from kagent_apply.store import stops
+from kagent_apply.store.epochs import EpochStore
+from kagent_apply.store.interface import StoreUnavailableError
+from tests.apply.e2e.agents import without
 from tests.apply.refusals import raises_refusal
 from tests.apply.revisions.harness import NAMESPACE, PAIRS, IndexHarness, agent, edition, lock_of
 from tests.apply.revisions.memory import MemoryRepository
@@ -40,7 +45,7 @@ def serving(index: IndexHarness) -> dict[str, int | None]:
 @pytest.mark.parametrize("name", ["researcher", "reviewer"], ids=["Shared", "Dedicated"])
 def test_stop_covers_parents_on_a_replica_that_has_not_polled(running: IndexHarness, name: str) -> None:
     other = running.restart().refresh()
-    assert running.index.stop_agent(agent(name).address) == {agent(name), agent("coordinator")}
+    assert running.index.stop_agent(agent(name).address).stopped == {agent(name), agent("coordinator")}
     assert serving(other) == dict.fromkeys(PAIRS, 0) | {name: None, "coordinator": None}
 
     other.refresh()
@@ -51,7 +56,7 @@ def test_stop_covers_parents_on_a_replica_that_has_not_polled(running: IndexHarn
 
 
 def test_stop_of_a_parent_spares_its_sub_agents(running: IndexHarness) -> None:
-    assert running.index.stop_agent(agent("coordinator").address) == {agent("coordinator")}
+    assert running.index.stop_agent(agent("coordinator").address).stopped == {agent("coordinator")}
 
 
 def test_stop_outlasts_commits_and_restarts_and_then_only_the_commit_is_served(
@@ -103,7 +108,7 @@ def test_poll_that_a_repair_and_an_undoing_overtake_serves_nothing_old(
     running.refresh()
 
     def read_slowly(before: SourceSnapshot) -> SourceSnapshot:
-        if running.epochs.is_still_stopped(REVIEWER):
+        if REVIEWER in running.epochs.read_stops().agents:
             upstream.commit(edition(2))
             running.index.undo_stop(REVIEWER)
             return before
@@ -161,3 +166,64 @@ def test_stop_adds_only_a_read_of_its_agents_rows_to_an_idle_poll(running: Index
     assert first.startswith("SELECT served_revision.")
     assert others == without_stop
     assert len(without_stop) == 1  # It reads the epochs with the stops.
+
+
+def test_replica_that_has_not_polled_shows_a_stop_and_its_undoing(running: IndexHarness) -> None:
+    other = running.restart().refresh().index
+
+    def describe() -> dict[str, tuple[bool, str]]:
+        listing = other.list_stops()
+        statuses = [other.apply_stops(status, listing.stops) for status in other.pairs()]
+        return {status.agent.agent_template: (bool(status.serving), status.problem) for status in statuses}
+
+    running.index.stop_agent(REVIEWER)
+    assert other.list_stops() == StopListing(Stops(frozenset({REVIEWER})))
+    at_once = describe()
+    other.refresh()
+    assert at_once == describe()
+    assert at_once[agent("coordinator").agent_template] == (False, f"an operator has stopped `{REVIEWER}`")
+    assert at_once[agent("researcher").agent_template] == (True, "")
+
+    running.index.undo_stop(REVIEWER)
+    assert not other.list_stops().stops
+    assert describe()[REVIEWER.name] == (False, "its stop has just been undone")
+
+
+def test_stops_of_the_last_poll_are_shown_while_the_database_is_down(running: IndexHarness) -> None:
+    running.index.stop_agent(REVIEWER)
+    with patch.object(EpochStore, "list_stops", side_effect=StoreUnavailableError("no answer")):
+        assert running.index.list_stops() == StopListing(Stops(frozenset({REVIEWER})), "no answer")
+
+
+def test_stop_is_listed_after_every_agent_that_it_covered_has_gone(
+    upstream: MemoryRepository, running: IndexHarness
+) -> None:
+    running.index.stop_agent(REVIEWER)
+    upstream.commit(without(without(edition(1), "reviewer"), "coordinator"))
+    assert [status.problem for status in running.refresh().index.pairs()] == [""]
+    assert running.index.list_stops().stops.agents == {REVIEWER}
+
+
+@pytest.mark.parametrize("is_still_served", [False, True], ids=["replaced", "its successor boots"])
+def test_parent_that_has_dropped_the_sub_agent_is_not_called_stopped(
+    running: IndexHarness, is_still_served: bool
+) -> None:
+    latest = running.index.serving(agent("researcher"))
+    earlier = replace(latest, revision=f"sha256:{'1' * 64}", templates=RevisionTemplates(None, ("clerk",)))
+    if is_still_served:
+        running.store.swap_served(running.index.source.key, latest.revision, earlier, "")
+    else:
+        running.store.swap_served("another ref", "", earlier, "")
+    report = running.index.stop_agent(AgentAddress(NAMESPACE, "clerk"))
+    assert (report.stopped, report.partly_withdrawn) == (set(), {latest.agent})
+    assert serving(running.refresh()) == dict.fromkeys(PAIRS, 0)
+
+
+def test_parent_that_still_serves_a_revision_without_the_sub_agent_is_not_called_stopped(
+    running: IndexHarness,
+) -> None:
+    latest = running.index.serving(agent("coordinator"))
+    earlier = replace(latest, revision=f"sha256:{'1' * 64}", templates=RevisionTemplates(None, ()))
+    running.store.swap_served(running.index.source.key, latest.revision, earlier, "")
+    report = running.index.stop_agent(REVIEWER)
+    assert (report.stopped, report.partly_withdrawn) == ({agent("reviewer")}, {latest.agent})

@@ -39,7 +39,7 @@ def serve(store: SqlStore, new: PreparedRevision, source: str = "git") -> Prepar
 def test_stop_finds_a_sub_agent_that_the_source_no_longer_has(store: SqlStore) -> None:
     earlier = serve(store, build("desk", "clerk"), "another ref")
     latest = serve(store, build("desk", digest="2"))
-    assert EpochStore(store.database).stop(CLERK, [latest]) == {latest.agent}
+    assert EpochStore(store.database).stop(CLERK, [latest]).agents == {latest.agent}
     assert store.is_withdrawn(earlier)
     assert not store.is_withdrawn(latest)
 
@@ -49,7 +49,7 @@ def test_parents_stay_stopped_after_an_agent_with_another_template_name_is_remov
     clerk = serve(store, build("clerk", template="cashier"))
     twin = serve(store, build("twin", template="cashier"))
     desk = serve(store, build("desk", "cashier"))
-    assert epochs.stop(CLERK, []) == {clerk.agent, desk.agent}
+    assert epochs.stop(CLERK, []).agents == {clerk.agent, desk.agent}
     store.remove_served("git", clerk.agent, clerk.revision)
     epochs.enforce_stops([desk, twin])
     assert store.is_withdrawn(serve(store, desk))

@@ -23,9 +23,10 @@ _sym_db = _symbol_database.Default()
 
 
 from kagent_apply.api.v1alpha1 import common_pb2 as kagent_dot_api_dot_v1alpha1_dot_common__pb2
+from kagent_apply.api.gitops.v1alpha1 import approvals_pb2 as kagent__gitops_dot_v1alpha1_dot_approvals__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n&kagent_gitops/v1alpha1/revisions.proto\x12\x16kagent.gitops.v1alpha1\x1a kagent/api/v1alpha1/common.proto\"\xd0\x02\n\x04Pair\x12\x11\n\tnamespace\x18\x01 \x01(\t\x12\x0f\n\x07harness\x18\x02 \x01(\t\x12\x16\n\x0e\x61gent_template\x18\x03 \x01(\t\x12\x0f\n\x07serving\x18\x04 \x01(\t\x12\x11\n\tcommitted\x18\x05 \x01(\t\x12\x0e\n\x06\x63ommit\x18\x06 \x01(\t\x12\x0f\n\x07problem\x18\x07 \x01(\t\x12\x14\n\x0clast_failure\x18\x08 \x01(\t\x12\x41\n\x0c\x63\x61pabilities\x18\t \x01(\x0b\x32+.kagent.gitops.v1alpha1.HarnessCapabilities\x12\x44\n\x0f\x61\x63tor_templates\x18\n \x03(\x0b\x32+.kagent.gitops.v1alpha1.ActorTemplateStatus\x12\x16\n\x0e\x63luster_digest\x18\x0b \x01(\t\x12\x10\n\x08slowdown\x18\x0c \x01(\t\"\xc5\x02\n\x13HarnessCapabilities\x12\x0f\n\x07version\x18\x01 \x01(\t\x12\x1a\n\x12native_agent_tools\x18\x02 \x01(\x08\x12\x1e\n\x16max_native_agent_depth\x18\x03 \x01(\x05\x12\x1d\n\x15\x64\x65\x64icated_agent_tools\x18\x04 \x01(\x08\x12\x15\n\rmcp_injection\x18\x05 \x01(\x08\x12\x11\n\tstreaming\x18\x06 \x01(\x08\x12\x14\n\x0cinterruption\x18\x07 \x01(\x08\x12\x16\n\x0einput_required\x18\x08 \x01(\x08\x12\x11\n\tapprovals\x18\t \x01(\x08\x12\x18\n\x10input_modalities\x18\n \x03(\t\x12\x19\n\x11output_modalities\x18\x0b \x03(\t\x12\x0e\n\x06resume\x18\x0c \x01(\x08\x12\x12\n\ncheckpoint\x18\r \x01(\x08\"e\n\x13\x41\x63torTemplateStatus\x12\x0f\n\x07sandbox\x18\x01 \x01(\t\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\x13\n\x0bspec_digest\x18\x03 \x01(\t\x12\x0b\n\x03uid\x18\x04 \x01(\t\x12\r\n\x05ready\x18\x05 \x01(\x08\"q\n\x14ListRevisionsRequest\x12\x11\n\tnamespace\x18\x01 \x01(\t\x12.\n\x04page\x18\x02 \x01(\x0b\x32 .kagent.api.v1alpha1.PageRequest\x12\x16\n\x0e\x61gent_template\x18\x03 \x01(\t\"\x97\x01\n\x15ListRevisionsResponse\x12+\n\x05pairs\x18\x01 \x03(\x0b\x32\x1c.kagent.gitops.v1alpha1.Pair\x12/\n\x04page\x18\x02 \x01(\x0b\x32!.kagent.api.v1alpha1.PageResponse\x12\x0f\n\x07problem\x18\x03 \x01(\t\x12\x0f\n\x07\x61llowed\x18\x04 \x03(\t\"\x17\n\x15ListNamespacesRequest\",\n\x16ListNamespacesResponse\x12\x12\n\nnamespaces\x18\x01 \x03(\t\"V\n\x15UpdateInstanceRequest\x12\x11\n\tnamespace\x18\x01 \x01(\t\x12\x19\n\x11\x61gent_instance_id\x18\x02 \x01(\t\x12\x0f\n\x07\x64ry_run\x18\x03 \x01(\x08\"E\n\x16UpdateInstanceResponse\x12\x19\n\x11previous_revision\x18\x01 \x01(\t\x12\x10\n\x08revision\x18\x02 \x01(\t\"=\n\x10StopAgentRequest\x12\x11\n\tnamespace\x18\x01 \x01(\t\x12\x16\n\x0e\x61gent_template\x18\x02 \x01(\t\"#\n\x11StopAgentResponse\x12\x0e\n\x06\x61gents\x18\x01 \x03(\t\"<\n\x0fUndoStopRequest\x12\x11\n\tnamespace\x18\x01 \x01(\t\x12\x16\n\x0e\x61gent_template\x18\x02 \x01(\t\"\x12\n\x10UndoStopResponse2\xa2\x04\n\x0fRevisionService\x12l\n\rListRevisions\x12,.kagent.gitops.v1alpha1.ListRevisionsRequest\x1a-.kagent.gitops.v1alpha1.ListRevisionsResponse\x12o\n\x0eListNamespaces\x12-.kagent.gitops.v1alpha1.ListNamespacesRequest\x1a..kagent.gitops.v1alpha1.ListNamespacesResponse\x12o\n\x0eUpdateInstance\x12-.kagent.gitops.v1alpha1.UpdateInstanceRequest\x1a..kagent.gitops.v1alpha1.UpdateInstanceResponse\x12`\n\tStopAgent\x12(.kagent.gitops.v1alpha1.StopAgentRequest\x1a).kagent.gitops.v1alpha1.StopAgentResponse\x12]\n\x08UndoStop\x12\'.kagent.gitops.v1alpha1.UndoStopRequest\x1a(.kagent.gitops.v1alpha1.UndoStopResponseB,Z*kagentapply/gitops/v1alpha1;gitopsv1alpha1b\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n&kagent_gitops/v1alpha1/revisions.proto\x12\x16kagent.gitops.v1alpha1\x1a kagent/api/v1alpha1/common.proto\x1a&kagent_gitops/v1alpha1/approvals.proto\"\xd0\x02\n\x04Pair\x12\x11\n\tnamespace\x18\x01 \x01(\t\x12\x0f\n\x07harness\x18\x02 \x01(\t\x12\x16\n\x0e\x61gent_template\x18\x03 \x01(\t\x12\x0f\n\x07serving\x18\x04 \x01(\t\x12\x11\n\tcommitted\x18\x05 \x01(\t\x12\x0e\n\x06\x63ommit\x18\x06 \x01(\t\x12\x0f\n\x07problem\x18\x07 \x01(\t\x12\x14\n\x0clast_failure\x18\x08 \x01(\t\x12\x41\n\x0c\x63\x61pabilities\x18\t \x01(\x0b\x32+.kagent.gitops.v1alpha1.HarnessCapabilities\x12\x44\n\x0f\x61\x63tor_templates\x18\n \x03(\x0b\x32+.kagent.gitops.v1alpha1.ActorTemplateStatus\x12\x16\n\x0e\x63luster_digest\x18\x0b \x01(\t\x12\x10\n\x08slowdown\x18\x0c \x01(\t\"\xc5\x02\n\x13HarnessCapabilities\x12\x0f\n\x07version\x18\x01 \x01(\t\x12\x1a\n\x12native_agent_tools\x18\x02 \x01(\x08\x12\x1e\n\x16max_native_agent_depth\x18\x03 \x01(\x05\x12\x1d\n\x15\x64\x65\x64icated_agent_tools\x18\x04 \x01(\x08\x12\x15\n\rmcp_injection\x18\x05 \x01(\x08\x12\x11\n\tstreaming\x18\x06 \x01(\x08\x12\x14\n\x0cinterruption\x18\x07 \x01(\x08\x12\x16\n\x0einput_required\x18\x08 \x01(\x08\x12\x11\n\tapprovals\x18\t \x01(\x08\x12\x18\n\x10input_modalities\x18\n \x03(\t\x12\x19\n\x11output_modalities\x18\x0b \x03(\t\x12\x0e\n\x06resume\x18\x0c \x01(\x08\x12\x12\n\ncheckpoint\x18\r \x01(\x08\"e\n\x13\x41\x63torTemplateStatus\x12\x0f\n\x07sandbox\x18\x01 \x01(\t\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\x13\n\x0bspec_digest\x18\x03 \x01(\t\x12\x0b\n\x03uid\x18\x04 \x01(\t\x12\r\n\x05ready\x18\x05 \x01(\x08\"q\n\x14ListRevisionsRequest\x12\x11\n\tnamespace\x18\x01 \x01(\t\x12.\n\x04page\x18\x02 \x01(\x0b\x32 .kagent.api.v1alpha1.PageRequest\x12\x16\n\x0e\x61gent_template\x18\x03 \x01(\t\"\xbd\x01\n\x15ListRevisionsResponse\x12+\n\x05pairs\x18\x01 \x03(\x0b\x32\x1c.kagent.gitops.v1alpha1.Pair\x12/\n\x04page\x18\x02 \x01(\x0b\x32!.kagent.api.v1alpha1.PageResponse\x12\x0f\n\x07problem\x18\x03 \x01(\t\x12\x0f\n\x07\x61llowed\x18\x04 \x03(\t\x12\r\n\x05stops\x18\x05 \x03(\t\x12\x15\n\rstops_problem\x18\x06 \x01(\t\"\x17\n\x15ListNamespacesRequest\",\n\x16ListNamespacesResponse\x12\x12\n\nnamespaces\x18\x01 \x03(\t\"V\n\x15UpdateInstanceRequest\x12\x11\n\tnamespace\x18\x01 \x01(\t\x12\x19\n\x11\x61gent_instance_id\x18\x02 \x01(\t\x12\x0f\n\x07\x64ry_run\x18\x03 \x01(\x08\"E\n\x16UpdateInstanceResponse\x12\x19\n\x11previous_revision\x18\x01 \x01(\t\x12\x10\n\x08revision\x18\x02 \x01(\t\"=\n\x10StopAgentRequest\x12\x11\n\tnamespace\x18\x01 \x01(\t\x12\x16\n\x0e\x61gent_template\x18\x02 \x01(\t\"\x87\x01\n\x11StopAgentResponse\x12\x0e\n\x06\x61gents\x18\x01 \x03(\t\x12\x32\n\x08\x63\x61nceled\x18\x02 \x03(\x0b\x32 .kagent.gitops.v1alpha1.Approval\x12\x14\n\x0cis_truncated\x18\x03 \x01(\x08\x12\x18\n\x10partly_withdrawn\x18\x04 \x03(\t\"<\n\x0fUndoStopRequest\x12\x11\n\tnamespace\x18\x01 \x01(\t\x12\x16\n\x0e\x61gent_template\x18\x02 \x01(\t\"\x12\n\x10UndoStopResponse2\xa2\x04\n\x0fRevisionService\x12l\n\rListRevisions\x12,.kagent.gitops.v1alpha1.ListRevisionsRequest\x1a-.kagent.gitops.v1alpha1.ListRevisionsResponse\x12o\n\x0eListNamespaces\x12-.kagent.gitops.v1alpha1.ListNamespacesRequest\x1a..kagent.gitops.v1alpha1.ListNamespacesResponse\x12o\n\x0eUpdateInstance\x12-.kagent.gitops.v1alpha1.UpdateInstanceRequest\x1a..kagent.gitops.v1alpha1.UpdateInstanceResponse\x12`\n\tStopAgent\x12(.kagent.gitops.v1alpha1.StopAgentRequest\x1a).kagent.gitops.v1alpha1.StopAgentResponse\x12]\n\x08UndoStop\x12\'.kagent.gitops.v1alpha1.UndoStopRequest\x1a(.kagent.gitops.v1alpha1.UndoStopResponseB,Z*kagentapply/gitops/v1alpha1;gitopsv1alpha1b\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -33,32 +34,32 @@ _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'kagent_gitops.v1alpha1.revi
 if not _descriptor._USE_C_DESCRIPTORS:
   _globals['DESCRIPTOR']._loaded_options = None
   _globals['DESCRIPTOR']._serialized_options = b'Z*kagentapply/gitops/v1alpha1;gitopsv1alpha1'
-  _globals['_PAIR']._serialized_start=101
-  _globals['_PAIR']._serialized_end=437
-  _globals['_HARNESSCAPABILITIES']._serialized_start=440
-  _globals['_HARNESSCAPABILITIES']._serialized_end=765
-  _globals['_ACTORTEMPLATESTATUS']._serialized_start=767
-  _globals['_ACTORTEMPLATESTATUS']._serialized_end=868
-  _globals['_LISTREVISIONSREQUEST']._serialized_start=870
-  _globals['_LISTREVISIONSREQUEST']._serialized_end=983
-  _globals['_LISTREVISIONSRESPONSE']._serialized_start=986
-  _globals['_LISTREVISIONSRESPONSE']._serialized_end=1137
-  _globals['_LISTNAMESPACESREQUEST']._serialized_start=1139
-  _globals['_LISTNAMESPACESREQUEST']._serialized_end=1162
-  _globals['_LISTNAMESPACESRESPONSE']._serialized_start=1164
-  _globals['_LISTNAMESPACESRESPONSE']._serialized_end=1208
-  _globals['_UPDATEINSTANCEREQUEST']._serialized_start=1210
-  _globals['_UPDATEINSTANCEREQUEST']._serialized_end=1296
-  _globals['_UPDATEINSTANCERESPONSE']._serialized_start=1298
-  _globals['_UPDATEINSTANCERESPONSE']._serialized_end=1367
-  _globals['_STOPAGENTREQUEST']._serialized_start=1369
-  _globals['_STOPAGENTREQUEST']._serialized_end=1430
-  _globals['_STOPAGENTRESPONSE']._serialized_start=1432
-  _globals['_STOPAGENTRESPONSE']._serialized_end=1467
-  _globals['_UNDOSTOPREQUEST']._serialized_start=1469
-  _globals['_UNDOSTOPREQUEST']._serialized_end=1529
-  _globals['_UNDOSTOPRESPONSE']._serialized_start=1531
-  _globals['_UNDOSTOPRESPONSE']._serialized_end=1549
-  _globals['_REVISIONSERVICE']._serialized_start=1552
-  _globals['_REVISIONSERVICE']._serialized_end=2098
+  _globals['_PAIR']._serialized_start=141
+  _globals['_PAIR']._serialized_end=477
+  _globals['_HARNESSCAPABILITIES']._serialized_start=480
+  _globals['_HARNESSCAPABILITIES']._serialized_end=805
+  _globals['_ACTORTEMPLATESTATUS']._serialized_start=807
+  _globals['_ACTORTEMPLATESTATUS']._serialized_end=908
+  _globals['_LISTREVISIONSREQUEST']._serialized_start=910
+  _globals['_LISTREVISIONSREQUEST']._serialized_end=1023
+  _globals['_LISTREVISIONSRESPONSE']._serialized_start=1026
+  _globals['_LISTREVISIONSRESPONSE']._serialized_end=1215
+  _globals['_LISTNAMESPACESREQUEST']._serialized_start=1217
+  _globals['_LISTNAMESPACESREQUEST']._serialized_end=1240
+  _globals['_LISTNAMESPACESRESPONSE']._serialized_start=1242
+  _globals['_LISTNAMESPACESRESPONSE']._serialized_end=1286
+  _globals['_UPDATEINSTANCEREQUEST']._serialized_start=1288
+  _globals['_UPDATEINSTANCEREQUEST']._serialized_end=1374
+  _globals['_UPDATEINSTANCERESPONSE']._serialized_start=1376
+  _globals['_UPDATEINSTANCERESPONSE']._serialized_end=1445
+  _globals['_STOPAGENTREQUEST']._serialized_start=1447
+  _globals['_STOPAGENTREQUEST']._serialized_end=1508
+  _globals['_STOPAGENTRESPONSE']._serialized_start=1511
+  _globals['_STOPAGENTRESPONSE']._serialized_end=1646
+  _globals['_UNDOSTOPREQUEST']._serialized_start=1648
+  _globals['_UNDOSTOPREQUEST']._serialized_end=1708
+  _globals['_UNDOSTOPRESPONSE']._serialized_start=1710
+  _globals['_UNDOSTOPRESPONSE']._serialized_end=1728
+  _globals['_REVISIONSERVICE']._serialized_start=1731
+  _globals['_REVISIONSERVICE']._serialized_end=2277
 # @@protoc_insertion_point(module_scope)

@@ -8,11 +8,12 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 import pytest
-from a2a.types.a2a_pb2 import Task
+from a2a.types.a2a_pb2 import TASK_STATE_COMPLETED, Task
 from google.protobuf.json_format import MessageToDict
 
 from kagent_apply.api.gitops.v1alpha1.approvals_pb2 import DecideApprovalRequest
 from kagent_apply.api.gitops.v1alpha1.revisions_pb2 import StopAgentRequest
+from kagent_apply.errors import RequestError
 from kagent_apply.model.errors import RpcReason
 from kagent_runtime.protocol.approvals import Decision, answer_message, pending_calls
 from tests.apply.revisions.harness import NAMESPACE
@@ -47,7 +48,7 @@ def full(tmp_path_factory: pytest.TempPathFactory) -> Iterator[FullServer]:
     directory = tmp_path_factory.mktemp("full")
     with open_company(directory, max_rpcs_per_caller=LIMIT) as company, ExitStack() as streams:
         company.set_policy(*RULES, requireApprover=REQUIRED)
-        waiting = [company.start("portal+ann", "call refund email") for _ in range(3 * len(BINDINGS) + 2)]
+        waiting = [company.start("portal+ann", "call refund email") for _ in range(3 * len(BINDINGS) + 4)]
         for who in "portal+u1", "portal+u2", "lead", "lead":
             caller = company.caller(who, "GRPC", AGENT)
             open_stream(streams, caller, "SendStreamingMessage", message=message("hold"))
@@ -87,6 +88,28 @@ def test_cancellation_gets_through(full: FullServer, binding: str) -> None:
     assert canceled["status"]["state"] == "TASK_STATE_CANCELED"
 
 
+@pytest.mark.parametrize("options", [(), ("--namespace", NAMESPACE)])
+def test_command_cancels_by_a_full_id(full: FullServer, options: tuple[str, ...]) -> None:
+    task = full.waiting.pop()
+    done = full.company.cli("portal+ann", "tasks", task.context_id, "--cancel", *options)
+    assert done.status == 0
+    assert f"the task {task.id} has ended, but the tasks cannot be listed" in done.err
+    ann = full.company.caller("portal+ann", "GRPC", task.context_id)
+    (latest,) = ann.call("ListTasks", pageSize=1, historyLength=0)["tasks"]
+    assert latest["status"]["state"] == "TASK_STATE_CANCELED"
+
+
+def test_only_the_state_of_an_instances_latest_task_is_listed_above_the_limits(full: FullServer) -> None:
+    ann = full.company.caller("portal+ann", "GRPC", full.waiting[0].context_id)
+    latest: dict[str, Any] = {"pageSize": 1, "historyLength": 0}
+    (task,) = ann.call("ListTasks", **latest)["tasks"]
+    assert (set(task), set(task["status"])) == ({"id", "contextId", "status"}, {"state", "timestamp"})
+    for more in {"pageSize": 2}, {"historyLength": 1}, {"includeArtifacts": True}, {"pageToken": "1"}:
+        assert ann.reason("ListTasks", **latest | more) == "LIMIT_EXCEEDED"
+    assert ann.reason("ListTasks", pageSize=1) == "LIMIT_EXCEEDED"
+    assert full.company.caller("portal+ann", "GRPC", AGENT).reason("ListTasks", **latest) == "LIMIT_EXCEEDED"
+
+
 @pytest.mark.parametrize(("approved", "status"), [(True, "RESOURCE_EXHAUSTED"), (False, "OK")])
 def test_approver_can_only_deny_above_the_limits(full: FullServer, approved: bool, status: str) -> None:
     task = full.waiting.pop()
@@ -119,6 +142,33 @@ def test_end_user_gets_half_of_the_unfinished_tasks(tmp_path: Path) -> None:
             greedy.call("SendMessage", message=message("hold"), **options)
         assert greedy.reason("SendMessage", message=message("hold"), **options) == "LIMIT_EXCEEDED"
         assert company.caller("portal+ann", "GRPC", AGENT).call("SendMessage", message=message("Hi"))["task"]
+
+
+@pytest.mark.parametrize("per_caller", [None, 100])
+def test_end_user_has_a_limit_of_tasks_that_a_denial_passes(tmp_path: Path, per_caller: int | None) -> None:
+    options = {"configuration": {"returnImmediately": True}}
+    with open_company(tmp_path, max_tasks_per_end_user=2, max_rpcs_per_caller=per_caller) as company:
+        company.set_policy(*RULES, requireApprover=REQUIRED)
+        waiting = company.start("portal+greedy", "call refund")  # A waiting task holds no place.
+        greedy = company.caller("portal+greedy", "GRPC", AGENT)
+        held = [greedy.call("SendMessage", message=message("hold"), **options)["task"] for _ in range(2)]
+        with pytest.raises(RequestError, match="`--max-tasks-per-end-user`") as refused:
+            company.start("portal+greedy")
+        assert (refused.value.reason, refused.value.retryable) == ("LIMIT_EXCEEDED", True)
+
+        # Neither another end user nor a caller without end users is limited.
+        assert company.start("portal+ann").status.state == TASK_STATE_COMPLETED
+        for _ in range(3):
+            company.caller("lead", "GRPC", AGENT).call("SendMessage", message=message("hold"), **options)
+
+        (call,) = pending_calls(waiting.status)
+        approval = company.cli("lead", "approvals", waiting.context_id, f"approve {call.id}")
+        assert "creator has too many unfinished tasks (`--max-tasks-per-end-user`)" in approval.err
+        denied = greedy.call("SendMessage", message=build_answer(waiting))["task"]
+        assert (denied["status"]["state"], company.ran) == ("TASK_STATE_COMPLETED", [])
+
+        greedy.call("CancelTask", id=held[0]["id"])
+        assert company.start("portal+greedy").status.state == TASK_STATE_COMPLETED
 
 
 def test_waiting_subscriptions_have_their_own_limit(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
