@@ -11,7 +11,8 @@ from mkdocs.structure.pages import Page
 _LABELLED_FENCE = re.compile(r"^( *```)([a-z-]+) +(\S+)(?: shown)?$", re.MULTILINE)
 _CONSOLE_BLOCK = re.compile(r'<div class="language-console .*?</div>', re.DOTALL)
 _OUTPUT_LINE = re.compile(r'<span class="go">([^<]*)</span>')
-_SECURITY_LINK = re.compile(r"\]\(\.\./((?:\.\./)*)SECURITY\.md")
+_TOP_LEVEL_PAGES = ("SECURITY.md", "CHANGELOG.md")
+_TOP_LEVEL_LINK = re.compile(r"\]\(\.\./((?:\.\./)*)(SECURITY\.md|CHANGELOG\.md)")
 _TABLE = re.compile(r"<table>.*?</table>", re.DOTALL)
 _SENTENCE_LENGTH = 60
 """A table's cell with more characters than this is taken for prose."""
@@ -21,9 +22,10 @@ _SEARCH_BOOSTS = {"guides/troubleshooting.md": 1.5, "reference/": 0.6, "design/"
 
 
 def on_files(files: Files, config: MkDocsConfig) -> Files:
-    """Add the repository's SECURITY.md to the site, with its links made relative to `docs`."""
-    policy = (Path(config.docs_dir).parent / "SECURITY.md").read_text(encoding="utf-8")
-    files.append(File.generated(config, "security.md", content=policy.replace("](docs/", "](")))
+    """Add the repository's security policy and changelog to the site, with their links relative to `docs`."""
+    for name in _TOP_LEVEL_PAGES:
+        text = (Path(config.docs_dir).parent / name).read_text(encoding="utf-8")
+        files.append(File.generated(config, name.lower(), content=text.replace("](docs/", "](")))
     return files
 
 
@@ -32,7 +34,8 @@ def on_page_markdown(markdown: str, page: Page, **_: object) -> str:
     for prefix, boost in _SEARCH_BOOSTS.items():
         if page.file.src_uri.startswith(prefix):
             page.meta["search"] = {"boost": boost}
-    return _convert_fences(_SECURITY_LINK.sub(r"](\1security.md", markdown))
+    markdown = _TOP_LEVEL_LINK.sub(lambda link: f"]({link[1]}{link[2].lower()}", markdown)
+    return _convert_fences(markdown)
 
 
 def on_page_content(html: str, **_: object) -> str:

@@ -170,9 +170,8 @@ def _serve_image_and_skills(shell: Shell) -> None:
     _serve_skill_repository(shell)
 
 
-def _provide_tokens_and_git_server(shell: Shell) -> None:
+def _provide_tokens(shell: Shell) -> None:
     """Put a random token for each user into `~/.tokens`, and show its hash as the one on the page."""
-    _provide_git_server(shell)
     directory = shell.home / ".tokens"
     directory.mkdir()
     page = read_page("docs/guides/access-control.md")
@@ -183,7 +182,7 @@ def _provide_tokens_and_git_server(shell: Shell) -> None:
 
 
 SERVICES: dict[str, Callable[[Shell], None]] = {
-    "docs/guides/access-control.md": _provide_tokens_and_git_server,
+    "docs/guides/access-control.md": _provide_tokens,
     "docs/guides/agent-plugins.md": _provide_registry_and_builder,
     "docs/guides/auditing.md": lambda shell: _provide_git_server(shell, _answer_with_historian),
     "docs/guides/ollama.md": _provide_git_server,

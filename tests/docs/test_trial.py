@@ -50,10 +50,10 @@ def _run_step(directory: Path, name: str, *, reply: str = "", failing: str = "")
     return done.returncode, done.stdout
 
 
-def test_job_has_a_step_for_each_section_that_needs_no_api_key() -> None:
+def test_job_has_a_step_for_each_section() -> None:
     guide = sections(read_page("docs/guides/trial.md"), 2)["Try it with Substrate"]
-    *titles, hosted, delete = sections(guide, 3)
-    assert (hosted, delete) == ("Switch to a hosted model", "Delete the cluster")
+    *titles, delete = sections(guide, 3)
+    assert delete == "Delete the cluster"
     assert [name for name in _STEPS if name in titles] == titles
     for title in titles:
         assert f'scripts.trial_commands "{title}"' in _STEPS[title]["run"]
