@@ -10,6 +10,7 @@ from pathlib import Path
 from bench.growth.agents import agents
 from bench.growth.awkward_text import awkward_text
 from bench.growth.commands import commands
+from bench.growth.commits import commits
 from bench.growth.edits import edits
 from bench.growth.fleet import fleet
 from bench.growth.forks import forks
@@ -25,6 +26,7 @@ from bench.growth.results import Result, Size
 from bench.growth.rollout import rollout
 from bench.growth.round_trips import round_trips
 from bench.growth.shared_skills import shared_skills
+from bench.growth.stops import stops
 from bench.growth.turns import turns
 from bench.growth.unread_replies import unread_replies
 from bench.growth.waiting_files import waiting_files
@@ -50,6 +52,8 @@ BENCHMARKS: dict[str, Callable[[Path, Size], Iterator[Result]]] = {
     "rollout": rollout,
     "fleet": fleet,
     "edits": edits,
+    "commits": commits,
+    "stop": stops,
     "streams": open_streams,
 }
 

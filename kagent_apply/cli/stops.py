@@ -75,8 +75,8 @@ def _print_stop(context: ClientContext, agent: str, response: StopAgentResponse)
         }
         click.echo(serialize_values(fields, context.output))
     if response.is_truncated:
-        message = f"more waiting tasks were canceled than the {len(response.canceled)} that are listed"
-        print_message("warning", message, "the audit log has a `Task` line for each of them")
+        message = f"more waiting tasks are canceled than the {len(response.canceled)} that are listed"
+        print_message("warning", message, "the audit log gets a `Task` line for each of them")
 
 
 def _describe_stop(

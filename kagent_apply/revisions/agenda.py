@@ -3,9 +3,9 @@
 An agent is *settled* if its latest revision is ready, and the database serves exactly that revision. Nothing
 needs doing for such an agent until its entry in the source changes, so a poll skips it.
 
-A *full pass* visits every agent. It is made after a change that can concern any of them, such as a commit, a
-new epoch, a stop or an outage. It is also made about once a minute, to repair what no poll could have
-noticed, as when another replica has died between two of its own polls.
+A *full pass* visits every agent. It is made after a change that can concern any of them, such as a new
+epoch, a stop or an outage. It is also made about once a minute, to repair what no poll could have noticed, as
+when another replica has stored a commit that this one never saw, and has died before it saw the revert.
 """
 
 from __future__ import annotations
@@ -27,7 +27,6 @@ class Circumstances(NamedTuple):
     epochs: dict[AgentName, int]
     stops: Stops
     source_problem: str
-    listing_problems: tuple[str, ...]
 
 
 class Agenda:
@@ -47,19 +46,15 @@ class Agenda:
         self.full_passes = 0
 
     def request_full_pass(self) -> None:
-        """Make the next poll that begins a full pass."""
+        """Make the next poll a full pass."""
         self._requested.set()
 
-    def is_full_pass_due(self) -> bool:
-        """Return whether a poll that begins now must be a full pass. It stays due until one has ended."""
+    def is_full_pass_due(self, circumstances: Circumstances) -> bool:
+        """Return whether this poll must be a full pass. One stays due until `end_full_pass` is called."""
         if self._requested.is_set():
             self._requested.clear()
             self._full_pass_at = self._clock()
-        return self._clock() >= self._full_pass_at
-
-    def is_new(self, circumstances: Circumstances) -> bool:
-        """Return whether the last full pass was made under other circumstances, so that another is needed."""
-        return circumstances != self._circumstances
+        return self._clock() >= self._full_pass_at or circumstances != self._circumstances
 
     def end_full_pass(self, circumstances: Circumstances) -> None:
         """Record that a poll has visited every agent."""

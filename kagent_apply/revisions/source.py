@@ -2,14 +2,15 @@
 
 `reader.py` implements `RevisionSource` for Git, and `controller/applied.py` does for a cluster. A snapshot
 tells an agent that was removed from one that is merely invalid or unreadable, because only a removal may stop
-the agent's previous revision from being served.
+the agent's previous revision from being served. It also states which agents have changed since the snapshot
+before it, so that a poll can skip all others.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Protocol
+from typing import NamedTuple, Protocol
 
 from kagent_apply.model.instance import AgentName
 from kagent_apply.revisions.verified import VerifiedRevision
@@ -33,15 +34,27 @@ class PairEntry:
     is_final: bool = True
 
 
+class Changes(NamedTuple):
+    """The `agents` that may have been added, edited or removed between two snapshots.
+
+    If `covers_all`, the source cannot tell, and `agents` has every agent of either snapshot. Even one that
+    both lack may then have changed, from unreadable to removed.
+    """
+
+    agents: frozenset[AgentName]
+    covers_all: bool
+
+
 @dataclass(frozen=True, slots=True)
 class SourceSnapshot:
     """All agents in a commit, or in the cluster at one moment.
 
     Attributes:
-        pairs: The agents. A poll may skip one whose entry is the same object as in the previous snapshot.
+        pairs: The agents.
         complete: False if a Git object or a namespace was unreadable, and a retry may help.
         explain_absence: Given an agent that `pairs` lacks and its project's directory, says what could not
             be read. It returns None if the agent is really gone.
+        changed: The agents that were added, edited or removed since the snapshot of `previous_commit`.
     """
 
     commit: str
@@ -49,6 +62,18 @@ class SourceSnapshot:
     complete: bool = True
     listing_problems: tuple[str, ...] = ()
     explain_absence: Callable[[AgentName, str | None], str | None] = lambda _agent, _root: None
+    previous_commit: str = ""
+    changed: frozenset[AgentName] = frozenset()
+
+    def list_changes(self, earlier: SourceSnapshot) -> Changes:
+        """Return what the source states about the changes since an `earlier` snapshot."""
+        were_both_read = bool(earlier.commit) and earlier.complete and self.complete
+        if were_both_read and self.listing_problems == earlier.listing_problems:
+            if self.commit == earlier.commit:
+                return Changes(frozenset(), covers_all=False)
+            if self.previous_commit == earlier.commit:
+                return Changes(self.changed, covers_all=False)
+        return Changes(frozenset(earlier.pairs).union(self.pairs), covers_all=True)
 
     def is_removed(self, agent: AgentName, root: str | None) -> bool:
         """Return whether an agent is gone, and not merely unreadable. `root` is its project, if known."""
@@ -68,10 +93,14 @@ class RevisionSource(Protocol):
         """Return whether this server may create instances of an agent that the database lists."""
         ...
 
-    def confirm(self, agents: Iterable[AgentName]) -> Iterable[AgentName]:
-        """Return those `agents` whose state in the last poll is no older than the start of that poll.
+    def is_latest(self, snapshot: SourceSnapshot, /) -> bool:
+        """Look at the source again, and return False if it has moved on from a snapshot. Raises RefError."""
+        ...
 
-        A source may leave some for another poll, which it then requests.
+    def confirm(self, agents: Sequence[AgentName]) -> Iterable[AgentName]:
+        """Return those of one namespace's `agents` of which the last poll did not read an outdated copy.
+
+        Unlike the other methods, any thread may call this.
         """
         ...
 

@@ -1,7 +1,8 @@
 """Finish a withdrawal: cancel the approvals that still wait, and stop the sandboxes of withdrawn revisions.
 
 The store refuses new work as soon as it has an agent's higher epoch (see `store/epochs.py`). This job ends
-what is left. Every replica runs it, so it also finishes a withdrawal whose replica has died.
+what is left, which after an operator's stop are the waiting tasks that the stop did not name. Every replica
+runs it, so it also finishes a withdrawal whose replica has died.
 
 A fork and a resume start no actor, so both are allowed. A replica that takes over a withdrawn task connects
 to its actor only if that still runs.

@@ -8,6 +8,7 @@ stores can combine them with writes to other tables in one transaction.
 from __future__ import annotations
 
 import dataclasses
+from collections.abc import Sequence
 from datetime import datetime
 from typing import Any, Final
 
@@ -145,8 +146,18 @@ def switch_revision(
 
 def mark_used(connection: Connection, instance_id: str, at: datetime) -> None:
     """Record that its creator used an instance at the time `at`, unless a later use is known."""
-    statement = update(INSTANCE).where(INSTANCE.c.id == instance_id, INSTANCE.c.used_at < at)
-    connection.execute(statement.values(used_at=at))
+    mark_all_used(connection, [(instance_id, at)])
+
+
+def mark_all_used(connection: Connection, uses: Sequence[tuple[str, datetime]]) -> None:
+    """Do the same as `mark_used` for several instances' IDs and times, in the order given."""
+    if not uses:
+        return
+    at = bindparam("at", type_=INSTANCE.c.used_at.type)
+    statement = update(INSTANCE).where(INSTANCE.c.id == bindparam("instance_id"), INSTANCE.c.used_at < at)
+    connection.execute(
+        statement.values(used_at=at), [{"instance_id": name, "at": time} for name, time in uses]
+    )
 
 
 def release_all_leases(connection: Connection) -> None:

@@ -20,9 +20,9 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import asdict
-from typing import Final, NamedTuple
+from typing import Any, Final, NamedTuple
 
-from sqlalchemy import Connection, bindparam, delete, func, select, update
+from sqlalchemy import Connection, Select, bindparam, delete, func, select, update
 
 from kagent_apply.model.instance import AgentAddress, AgentName, PreparedRevision, RevisionTemplates
 from kagent_apply.model.stops import StoppedTemplate, Stops
@@ -84,6 +84,11 @@ def is_stop(owner: AgentName) -> bool:
 def is_stopped(stored: PreparedRevision) -> bool:
     """Return whether a revision that was read from the database had been withdrawn by a stop."""
     return stored.epoch == _STOPPED_EPOCH
+
+
+def select_stopped(namespace: str) -> Select[Any]:
+    """Build a query for the keys of the revisions that stops have withdrawn in a namespace."""
+    return select(PREPARED_REVISION.c.key).filter_by(namespace=namespace, epoch=_STOPPED_EPOCH)
 
 
 def parse(owners: Iterable[AgentName]) -> Stops:

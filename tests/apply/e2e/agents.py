@@ -28,4 +28,6 @@ def without(files: Mapping[str, bytes], name: str) -> dict[str, bytes]:
     """Return the rendered files with one agent removed."""
     left = {path: data for path, data in files.items() if not path.startswith(directory(name) + "/")}
     listing = f"rendered/{NAMESPACE}/kustomization.yaml"
-    return {**left, listing: left[listing].replace(f"- {HARNESS}/incident-{name}\n".encode(), b"")}
+    entry = f"- {HARNESS}/incident-{name}\n".encode()
+    lines = [line for line in left[listing].splitlines(keepends=True) if not line.endswith(entry)]
+    return {**left, listing: b"".join(lines)}

@@ -92,10 +92,11 @@ def test_late_boot_brings_nothing_back(
 
 def test_slow_poll_does_not_undo_a_later_one(upstream: MemoryRepository, replica: IndexHarness) -> None:
     upstream.commit(EMPTY)
-    stale, other = upstream.tip(), MemoryRepository()
-    other.commit(edition(2))
-    replica.index.request_refresh()  # Any other poll would read the ref again, and get the later commit.
-    with patch.object(upstream, "tip", lambda: replica.restart(other).refresh() and stale):
+    stale = upstream.tip()
+    upstream.commit(edition(2))
+    latest = upstream.tip()
+    replica.restart().refresh()
+    with patch.object(upstream, "tip", side_effect=[stale, latest]):
         replica.index._poll()
     assert serving(replica) == SECOND
     assert replica.index._refresh_requested.is_set()
@@ -176,7 +177,7 @@ def test_rollout_of_many_agents_polls_remote_git_at_most_once_a_second(tmp_path:
         return snapshot
 
     driver = Mock(["prepare"], prepare=lambda wanted, _: agents.index(wanted.agent) < 300 * len(polls))
-    with patch.object(source, "poll", poll), ExitStack() as stack:
+    with patch.multiple(source, poll=poll, is_latest=lambda _snapshot: True), ExitStack() as stack:
         _start(stack, RevisionIndex(source, driver, store, Epochs(EpochStore(store.database))), 3600)
         wait_until(lambda: len(store.list_served("git")) == len(agents))
     assert min(later - earlier for earlier, later in itertools.pairwise(polls)) >= 1
@@ -212,6 +213,7 @@ def test_racing_replicas_never_serve_an_earlier_commit(postgresql_server: Postgr
             real = stack.enter_context(closing(open_store(url)))
             store, source = Mock(wraps=real), Mock(key="git", pause_seconds=0, confirm=list)
             source.poll = unreliable(lambda _: _snapshot(tip, [AGENT]), partial(RefError, "down"))
+            source.is_latest = unreliable(lambda seen: seen.commit == str(tip), partial(RefError, "down"))
             prepare = unreliable(Substrate().prepare, partial(DriverUnavailableError, "down", "wait"))
             index = RevisionIndex(
                 source, Mock(["prepare"], prepare=prepare), store, Epochs(EpochStore(real.database))

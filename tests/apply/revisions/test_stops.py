@@ -108,16 +108,13 @@ def test_poll_that_a_repair_and_an_undoing_overtake_serves_nothing_old(
     running.refresh()
 
     def read_slowly(before: SourceSnapshot) -> SourceSnapshot:
-        if REVIEWER in running.epochs.read_stops().agents:
-            upstream.commit(edition(2))
-            running.index.undo_stop(REVIEWER)
-            return before
-        assert serving(running) == STOPPED
-        return poll(before)
+        upstream.commit(edition(2))
+        running.index.undo_stop(REVIEWER)
+        return before
 
-    poll = running.index.source.poll
     with patch.object(running.index.source, "poll", read_slowly):
-        running.refresh()
+        running.index._poll()
+    assert serving(running) == STOPPED
     assert not running.index.problem()
     assert serving(running.refresh()) == dict.fromkeys(PAIRS, 1)
 
@@ -162,8 +159,8 @@ def test_stop_adds_only_a_read_of_its_agents_rows_to_an_idle_poll(running: Index
 
     without_stop = list_statements()
     running.index.stop_agent(REVIEWER)
-    first, *others = list_statements()
-    assert first.startswith("SELECT served_revision.")
+    *others, last = list_statements()
+    assert last.startswith("SELECT served_revision.")
     assert others == without_stop
     assert len(without_stop) == 1  # It reads the epochs with the stops.
 
@@ -215,7 +212,7 @@ def test_parent_that_has_dropped_the_sub_agent_is_not_called_stopped(
     else:
         running.store.swap_served("another ref", "", earlier, "")
     report = running.index.stop_agent(AgentAddress(NAMESPACE, "clerk"))
-    assert (report.stopped, report.partly_withdrawn) == (set(), {latest.agent})
+    assert (report.stopped, report.partly_withdrawn) == (frozenset(), frozenset({latest.agent}))
     assert serving(running.refresh()) == dict.fromkeys(PAIRS, 0)
 
 
@@ -226,4 +223,5 @@ def test_parent_that_still_serves_a_revision_without_the_sub_agent_is_not_called
     earlier = replace(latest, revision=f"sha256:{'1' * 64}", templates=RevisionTemplates(None, ()))
     running.store.swap_served(running.index.source.key, latest.revision, earlier, "")
     report = running.index.stop_agent(REVIEWER)
-    assert (report.stopped, report.partly_withdrawn) == ({agent("reviewer")}, {latest.agent})
+    assert report.stopped == {agent("reviewer")}
+    assert report.partly_withdrawn == {latest.agent}

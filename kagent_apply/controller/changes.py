@@ -1,7 +1,7 @@
 """Find what has changed between two versions of a mapping, without looking into its values.
 
-The server replaces an object, an agent's entry or a status when it changes, and otherwise keeps the very same
-one. Comparing references therefore finds every change, and no component has to report its own.
+A watch replaces a Kubernetes object when it changes, and otherwise keeps the very same one. So does the index
+with an agent's status. Comparing references therefore finds every change of either.
 """
 
 from __future__ import annotations

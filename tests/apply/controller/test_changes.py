@@ -5,7 +5,7 @@ from __future__ import annotations
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kagent_apply.common.changes import find_changed
+from kagent_apply.controller.changes import find_changed
 
 _VERSIONS = st.dictionaries(st.integers(0, 5), st.integers(0, 1))
 _VALUES = {(key, version): [key] for key in range(6) for version in range(2)}
