@@ -12,13 +12,14 @@ from unittest.mock import Mock, patch
 import pytest
 
 from kagent_apply.model.errors import RpcReason
-from kagent_apply.model.instance import AgentName, PreparedRevision
+from kagent_apply.model.instance import AgentName, PreparedRevision, RevisionTemplates
 from kagent_apply.revisions.epochs import Epochs
 from kagent_apply.revisions.index import RevisionIndex
 from kagent_apply.revisions.source import PairEntry, SourceSnapshot
 from kagent_apply.revisions.verified import VerifiedRevision
+from kagent_apply.store import stops
 from kagent_apply.store.epochs import EpochStore
-from kagent_apply.store.interface import StoreUnavailableError
+from kagent_apply.store.interface import StoreError, StoreUnavailableError
 from kagent_apply.store.sql import SqlStore
 from kagent_render.sources.git.errors import RefError
 from tests.apply.e2e.agents import without
@@ -347,3 +348,79 @@ def test_edit_in_git_reads_and_describes_only_its_agent(tmp_path: Path) -> None:
         for name in "coordinator", "researcher":
             assert replica.index.statuses[name_agent(name)] is before[name_agent(name)]
     assert replica.serving(edition(1)) == {"coordinator": 0, "researcher": 0, "reviewer": None}
+
+
+@pytest.mark.parametrize("earlier", [SourceSnapshot("", {}), SourceSnapshot("1", {}, complete=False)])
+def test_source_states_nothing_about_changes_since_what_it_could_not_read(earlier: SourceSnapshot) -> None:
+    assert SourceSnapshot("2", {}, previous_commit=earlier.commit).list_changes(earlier).covers_all
+
+
+def test_first_incomplete_snapshot_may_have_changed_every_agent() -> None:
+    later = SourceSnapshot("2", {}, complete=False, previous_commit="1")
+    assert later.list_changes(SourceSnapshot("1", {})).covers_all
+
+
+@pytest.mark.parametrize(("error", "attempts"), [(StoreUnavailableError, 1), (StoreError, 2)])
+def test_failed_removal_holds_on_this_replica_until_it_is_stored(
+    fleet: Fleet, error: type[StoreError], attempts: int
+) -> None:
+    for agent in AGENTS[:2]:
+        fleet.remove(agent)
+    with patch.object(fleet.store, "remove_served", side_effect=error("down")) as remove:
+        fleet.index._poll()
+    assert remove.call_count == attempts
+    assert not fleet.index._refresh_requested.is_set()  # A poll at once would only fail again.
+    with raises_refusal(RpcReason.NO_REVISION_SERVES):
+        fleet.index.serving(EDITED)
+
+
+def test_polls_are_partial_again_after_an_outage(fleet: Fleet) -> None:
+    with patch.object(EpochStore, "read_epochs", side_effect=StoreUnavailableError("down")):
+        fleet.index.refresh()
+    fleet.settle()
+    fleet.index.refresh()
+    assert not fleet.store.method_calls
+
+
+def test_stopped_agent_keeps_its_row_until_the_stop_is_undone(fleet: Fleet) -> None:
+    fleet.index.stop_agent(EDITED.address)
+    fleet.apply(revision("second", agent=EDITED))
+    fleet.settle()
+    assert fleet.read_served()[EDITED] == "first"
+
+
+def test_parent_is_stopped_once_the_stopped_agent_gets_its_sub_agents_template(fleet: Fleet) -> None:
+    parent = AGENTS[0]
+    fleet.apply(replace(revision("second", agent=parent), templates=RevisionTemplates(None, ("cashier",))))
+    fleet.index.stop_agent(EDITED.address)
+    fleet.settle()
+    fleet.apply(replace(revision("second", agent=EDITED), templates=RevisionTemplates("cashier", ())))
+    fleet.index._poll()
+    with raises_refusal(RpcReason.REVISION_UNKNOWN):
+        fleet.index.serving(parent)
+
+
+def test_replica_polls_again_after_a_stop_has_grown(fleet: Fleet) -> None:
+    fleet.index.stop_agent(EDITED.address)
+    fleet.settle()
+    fleet.apply(replace(revision("second", agent=EDITED), templates=RevisionTemplates("cashier", ())))
+    fleet.index._poll()
+    assert fleet.index._refresh_requested.is_set()
+
+
+@pytest.mark.parametrize("is_parent", [False, True])
+def test_stop_covers_what_an_earlier_release_stores_behind_its_back(fleet: Fleet, is_parent: bool) -> None:
+    fleet.index.stop_agent(EDITED.address)
+    fleet.settle()
+    # Neither commit that this replica has seen gives the parent this sub-agent, so it takes a full pass.
+    agent = AGENTS[0] if is_parent else EDITED
+    stored = replace(
+        revision("second", agent=agent), templates=RevisionTemplates(None, (EDITED.agent_template,))
+    )
+    with patch.object(stops, "withdraw_if_stopped"):
+        fleet.database.swap_served("cluster", "first", stored, "")
+    fleet.clock.now += 60 if is_parent else 0
+    fleet.source.confirm = lambda _agents: []
+    fleet.index._poll()
+    assert fleet.database.is_withdrawn(stored)
+    assert not fleet.index.statuses[agent].serving
