@@ -66,6 +66,7 @@ class DedicatedAgent:
         except TimeoutError:
             raise ToolError("The agent did not answer in time. Give it a smaller task.") from None
         totals = result.get("_meta") or {}
+        # kagent-apply adds a sub-agent's tokens itself. After a rollback, it sends them here instead.
         self._turn.usage.merge(totals.get(usage.EXTENSION))
         for notice in totals.get(NOTICES_KEY, ()):
             self._turn.notify(str(notice), self._name)

@@ -6,6 +6,7 @@ Substrate's Control API is a fake, and a gRPC proxy stands in for its router.
 from __future__ import annotations
 
 import json
+import shutil
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
@@ -118,7 +119,9 @@ class Fleet:
             own = {"listen": self.addresses[name], "tools_listen": tools, "state": str(directory / name)}
             self._start(name, settings=settings | own)
         model = {"type": "openai", "model": "scripted", "base_url": model_url}
-        self.mcp = stack.enter_context(serving_mcp(["record"]))
+        self._mcp_port = free_port()
+        self._mcp_run = stack.enter_context(ExitStack())
+        self.start_mcp()
         ledger = {"name": "ledger", "params": {"url": self.mcp.url}}
         roots_ledger = ledger if policy is None else ledger | {"require_approval": True}
         for name, bindings in ("root", [_REVIEWER, roots_ledger]), ("child", [ledger]):
@@ -137,8 +140,17 @@ class Fleet:
         self.id = self.client.create(NAMESPACE, harness=HARNESS, template="incident-coordinator").id
         self.tenant = f"{NAMESPACE}/{self.id}"
 
-    def kill_and_restart(self, name: str) -> None:
+    def start_mcp(self) -> None:
+        """Start the MCP server, with an empty record of calls."""
+        self.mcp = self._mcp_run.enter_context(serving_mcp(["record"], port=self._mcp_port))
+
+    def stop_mcp(self) -> None:
+        self._mcp_run.close()
+
+    def kill_and_restart(self, name: str, *, loses_data: bool = False) -> None:
         self._forker.kill(self._pids[name])
+        if loses_data:
+            shutil.rmtree(self._directory / name)
         self._pids[name] = self._forker.start(**self._orders[name])["pid"]
 
     def read_audit_log(self) -> list[dict[str, Any]]:
