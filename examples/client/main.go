@@ -28,7 +28,9 @@ import (
 const (
 	// The metadata key of kagent's extension for approvals.
 	approvalsKey = "https://kagent.dev/extensions/hitl/v1"
-	maxFailures  = 60
+	// The metadata key of the problems that did not stop a task.
+	noticesKey  = "kagent.dev/notices"
+	maxFailures = 60
 )
 
 // The empty reason stands for an error from the network or a proxy.
@@ -91,6 +93,7 @@ type turn struct {
 	status    a2a.TaskStatus
 	reply     string
 	lastEvent int
+	notices   []string
 }
 
 // send delivers a message, and follows its task until the task ends or needs an answer.
@@ -132,6 +135,15 @@ func (t *turn) apply(event a2a.Event) {
 	// Every event has a sequence number, from which a broken stream can resume.
 	if number, ok := event.Meta()["kagent.dev/event"].(float64); ok {
 		t.lastEvent = int(number)
+	}
+	// A notice can be the only sign that the model missed a part of the conversation, so always show it.
+	// Each event that pauses or ends the task lists all of its notices so far.
+	notices, _ := event.Meta()[noticesKey].([]any)
+	for _, value := range notices {
+		if notice, ok := value.(string); ok && !slices.Contains(t.notices, notice) {
+			t.notices = append(t.notices, notice)
+			log.Printf("Notice: %s", notice)
+		}
 	}
 	switch event := event.(type) {
 	case *a2a.Task:

@@ -26,7 +26,14 @@ if TYPE_CHECKING:
 @client_command("approvals")
 @click.argument("instance_id", metavar="[ID]", required=False)
 @click.argument("answer", required=False)
-def approvals(context: ClientContext, instance_id: str | None, answer: str | None) -> None:
+@click.option(
+    "--share-reason",
+    is_flag=True,
+    help="Give a denial's REASON to the model and the user. By default, it is neither sent nor stored.",
+)
+def approvals(
+    context: ClientContext, instance_id: str | None, answer: str | None, share_reason: bool
+) -> None:
     """List the tool calls that wait for an approver, or decide those of the instance ID.
 
     You need the verb `approve`, and never see your own requests. ANSWER must name the calls, so that it
@@ -44,7 +51,7 @@ def approvals(context: ClientContext, instance_id: str | None, answer: str | Non
     if instance_id is not None:
         requests = [_choose_request(requests, instance_id)]
     if answer is not None:
-        _decide(context, requests[0], answer)
+        _decide(context, requests[0], answer, share_reason=share_reason)
         return
     text = "\n\n".join(_format_request(request) for request in requests)
     if requests or context.output != "text":
@@ -68,7 +75,7 @@ def _choose_request(requests: Sequence[Approval], instance_id: str) -> Approval:
     return matches[0]
 
 
-def _decide(context: ClientContext, request: Approval, answer: str) -> None:
+def _decide(context: ClientContext, request: Approval, answer: str, *, share_reason: bool) -> None:
     from kagent_apply.api.answers import (
         names_calls,
         parse_answer,
@@ -86,10 +93,18 @@ def _decide(context: ClientContext, request: Approval, answer: str) -> None:
         if len(calls) > 1:
             hint += "; to deny only some calls, approve the others"
         raise ConfigError("the answer must name the calls that it approves, or deny all of them by ID", hint)
-    context.client.decide_approval(request.namespace, request.agent_instance_id, decisions)
+    context.client.decide_approval(
+        request.namespace, request.agent_instance_id, decisions, share_reason=share_reason
+    )
     for decision in decisions:
         verdict = "approved" if decision.approved else "denied"
         click.echo(escape_misleading(f"{verdict} {decision.call.id} {decision.call.name}"), err=True)
+    if not share_reason and any(decision.reason for decision in decisions):
+        click.echo(
+            "note: your reason was neither sent nor stored;"
+            " with `--share-reason`, the model and the user read it",
+            err=True,
+        )
 
 
 def _read_calls(request: Approval) -> list[ToolCall]:
@@ -97,8 +112,17 @@ def _read_calls(request: Approval) -> list[ToolCall]:
 
     calls = []
     for call in request.calls:
-        arguments = json.loads(call.args_json)
-        calls.append(ToolCall("", call.tool, arguments, agent=call.sub_agent, id=call.id, server=call.server))
+        calls.append(
+            ToolCall(
+                call_id="",
+                name=call.tool,
+                arguments=json.loads(call.args_json),
+                agent=call.sub_agent,
+                id=call.id,
+                server=call.server,
+                not_sent_reason=call.not_sent_reason,
+            )
+        )
     return calls
 
 

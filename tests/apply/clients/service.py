@@ -38,6 +38,7 @@ class Script:
             turn.write("Deleting web-1. ")
             await self._hold(turn)
         elif turn.decisions:
+            turn.notify("nothing was deleted")
             turn.write("Denied.")
         elif turn.text == NEEDS_APPROVAL:
             raise ApprovalRequiredError([ToolCall("1", "delete_pod", {"name": "web-1"})])

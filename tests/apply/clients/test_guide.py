@@ -67,6 +67,7 @@ def test_example_approves_and_reconnects(built: Path, service: Service, tmp_path
 
         denied = run("n\n")
         assert denied.stdout.endswith("Denied.\n"), denied.stderr
+        assert denied.stderr.count("Notice: nothing was deleted") == 1
 
         running = thread.submit(run, "y\n")
         wait_until(lambda: service.script.tool_calls)

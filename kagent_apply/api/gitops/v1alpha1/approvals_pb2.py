@@ -26,7 +26,7 @@ from google.protobuf import timestamp_pb2 as google_dot_protobuf_dot_timestamp__
 from kagent_apply.api.v1alpha1 import common_pb2 as kagent_dot_api_dot_v1alpha1_dot_common__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n&kagent_gitops/v1alpha1/approvals.proto\x12\x16kagent.gitops.v1alpha1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a kagent/api/v1alpha1/common.proto\"\xec\x01\n\x08\x41pproval\x12\x11\n\tnamespace\x18\x01 \x01(\t\x12\x19\n\x11\x61gent_instance_id\x18\x02 \x01(\t\x12\x16\n\x0e\x61gent_template\x18\x03 \x01(\t\x12\x10\n\x08revision\x18\x04 \x01(\t\x12\x0f\n\x07\x63reator\x18\x05 \x01(\t\x12\x10\n\x08\x65nd_user\x18\x06 \x01(\t\x12\x30\n\x0crequested_at\x18\x07 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12\x33\n\x05\x63\x61lls\x18\x08 \x03(\x0b\x32$.kagent.gitops.v1alpha1.ApprovalCall\"^\n\x0c\x41pprovalCall\x12\n\n\x02id\x18\x01 \x01(\t\x12\x0e\n\x06server\x18\x02 \x01(\t\x12\x0c\n\x04tool\x18\x03 \x01(\t\x12\x11\n\tsub_agent\x18\x04 \x01(\t\x12\x11\n\targs_json\x18\x05 \x01(\t\"Y\n\x14ListApprovalsRequest\x12\x11\n\tnamespace\x18\x01 \x01(\t\x12.\n\x04page\x18\x02 \x01(\x0b\x32 .kagent.api.v1alpha1.PageRequest\"}\n\x15ListApprovalsResponse\x12\x33\n\tapprovals\x18\x01 \x03(\x0b\x32 .kagent.gitops.v1alpha1.Approval\x12/\n\x04page\x18\x02 \x01(\x0b\x32!.kagent.api.v1alpha1.PageResponse\"A\n\x0c\x43\x61llDecision\x12\x0f\n\x07\x63\x61ll_id\x18\x01 \x01(\t\x12\x10\n\x08\x61pproved\x18\x02 \x01(\x08\x12\x0e\n\x06reason\x18\x03 \x01(\t\"\x92\x01\n\x15\x44\x65\x63ideApprovalRequest\x12\x11\n\tnamespace\x18\x01 \x01(\t\x12\x19\n\x11\x61gent_instance_id\x18\x02 \x01(\t\x12\x37\n\tdecisions\x18\x03 \x03(\x0b\x32$.kagent.gitops.v1alpha1.CallDecision\x12\x12\n\nrequest_id\x18\x04 \x01(\t\"\x18\n\x16\x44\x65\x63ideApprovalResponse2\xf0\x01\n\x0f\x41pprovalService\x12l\n\rListApprovals\x12,.kagent.gitops.v1alpha1.ListApprovalsRequest\x1a-.kagent.gitops.v1alpha1.ListApprovalsResponse\x12o\n\x0e\x44\x65\x63ideApproval\x12-.kagent.gitops.v1alpha1.DecideApprovalRequest\x1a..kagent.gitops.v1alpha1.DecideApprovalResponseB,Z*kagentapply/gitops/v1alpha1;gitopsv1alpha1b\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n&kagent_gitops/v1alpha1/approvals.proto\x12\x16kagent.gitops.v1alpha1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a kagent/api/v1alpha1/common.proto\"\xec\x01\n\x08\x41pproval\x12\x11\n\tnamespace\x18\x01 \x01(\t\x12\x19\n\x11\x61gent_instance_id\x18\x02 \x01(\t\x12\x16\n\x0e\x61gent_template\x18\x03 \x01(\t\x12\x10\n\x08revision\x18\x04 \x01(\t\x12\x0f\n\x07\x63reator\x18\x05 \x01(\t\x12\x10\n\x08\x65nd_user\x18\x06 \x01(\t\x12\x30\n\x0crequested_at\x18\x07 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12\x33\n\x05\x63\x61lls\x18\x08 \x03(\x0b\x32$.kagent.gitops.v1alpha1.ApprovalCall\"w\n\x0c\x41pprovalCall\x12\n\n\x02id\x18\x01 \x01(\t\x12\x0e\n\x06server\x18\x02 \x01(\t\x12\x0c\n\x04tool\x18\x03 \x01(\t\x12\x11\n\tsub_agent\x18\x04 \x01(\t\x12\x11\n\targs_json\x18\x05 \x01(\t\x12\x17\n\x0fnot_sent_reason\x18\x06 \x01(\t\"Y\n\x14ListApprovalsRequest\x12\x11\n\tnamespace\x18\x01 \x01(\t\x12.\n\x04page\x18\x02 \x01(\x0b\x32 .kagent.api.v1alpha1.PageRequest\"}\n\x15ListApprovalsResponse\x12\x33\n\tapprovals\x18\x01 \x03(\x0b\x32 .kagent.gitops.v1alpha1.Approval\x12/\n\x04page\x18\x02 \x01(\x0b\x32!.kagent.api.v1alpha1.PageResponse\"A\n\x0c\x43\x61llDecision\x12\x0f\n\x07\x63\x61ll_id\x18\x01 \x01(\t\x12\x10\n\x08\x61pproved\x18\x02 \x01(\x08\x12\x0e\n\x06reason\x18\x03 \x01(\t\"\xa8\x01\n\x15\x44\x65\x63ideApprovalRequest\x12\x11\n\tnamespace\x18\x01 \x01(\t\x12\x19\n\x11\x61gent_instance_id\x18\x02 \x01(\t\x12\x37\n\tdecisions\x18\x03 \x03(\x0b\x32$.kagent.gitops.v1alpha1.CallDecision\x12\x12\n\nrequest_id\x18\x04 \x01(\t\x12\x14\n\x0cshare_reason\x18\x05 \x01(\x08\"\x18\n\x16\x44\x65\x63ideApprovalResponse2\xf0\x01\n\x0f\x41pprovalService\x12l\n\rListApprovals\x12,.kagent.gitops.v1alpha1.ListApprovalsRequest\x1a-.kagent.gitops.v1alpha1.ListApprovalsResponse\x12o\n\x0e\x44\x65\x63ideApproval\x12-.kagent.gitops.v1alpha1.DecideApprovalRequest\x1a..kagent.gitops.v1alpha1.DecideApprovalResponseB,Z*kagentapply/gitops/v1alpha1;gitopsv1alpha1b\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -37,17 +37,17 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_APPROVAL']._serialized_start=134
   _globals['_APPROVAL']._serialized_end=370
   _globals['_APPROVALCALL']._serialized_start=372
-  _globals['_APPROVALCALL']._serialized_end=466
-  _globals['_LISTAPPROVALSREQUEST']._serialized_start=468
-  _globals['_LISTAPPROVALSREQUEST']._serialized_end=557
-  _globals['_LISTAPPROVALSRESPONSE']._serialized_start=559
-  _globals['_LISTAPPROVALSRESPONSE']._serialized_end=684
-  _globals['_CALLDECISION']._serialized_start=686
-  _globals['_CALLDECISION']._serialized_end=751
-  _globals['_DECIDEAPPROVALREQUEST']._serialized_start=754
-  _globals['_DECIDEAPPROVALREQUEST']._serialized_end=900
-  _globals['_DECIDEAPPROVALRESPONSE']._serialized_start=902
-  _globals['_DECIDEAPPROVALRESPONSE']._serialized_end=926
-  _globals['_APPROVALSERVICE']._serialized_start=929
-  _globals['_APPROVALSERVICE']._serialized_end=1169
+  _globals['_APPROVALCALL']._serialized_end=491
+  _globals['_LISTAPPROVALSREQUEST']._serialized_start=493
+  _globals['_LISTAPPROVALSREQUEST']._serialized_end=582
+  _globals['_LISTAPPROVALSRESPONSE']._serialized_start=584
+  _globals['_LISTAPPROVALSRESPONSE']._serialized_end=709
+  _globals['_CALLDECISION']._serialized_start=711
+  _globals['_CALLDECISION']._serialized_end=776
+  _globals['_DECIDEAPPROVALREQUEST']._serialized_start=779
+  _globals['_DECIDEAPPROVALREQUEST']._serialized_end=947
+  _globals['_DECIDEAPPROVALRESPONSE']._serialized_start=949
+  _globals['_DECIDEAPPROVALRESPONSE']._serialized_end=973
+  _globals['_APPROVALSERVICE']._serialized_start=976
+  _globals['_APPROVALSERVICE']._serialized_end=1216
 # @@protoc_insertion_point(module_scope)

@@ -31,18 +31,20 @@ class Approval(_message.Message):
     def __init__(self, namespace: _Optional[str] = ..., agent_instance_id: _Optional[str] = ..., agent_template: _Optional[str] = ..., revision: _Optional[str] = ..., creator: _Optional[str] = ..., end_user: _Optional[str] = ..., requested_at: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., calls: _Optional[_Iterable[_Union[ApprovalCall, _Mapping]]] = ...) -> None: ...
 
 class ApprovalCall(_message.Message):
-    __slots__ = ("id", "server", "tool", "sub_agent", "args_json")
+    __slots__ = ("id", "server", "tool", "sub_agent", "args_json", "not_sent_reason")
     ID_FIELD_NUMBER: _ClassVar[int]
     SERVER_FIELD_NUMBER: _ClassVar[int]
     TOOL_FIELD_NUMBER: _ClassVar[int]
     SUB_AGENT_FIELD_NUMBER: _ClassVar[int]
     ARGS_JSON_FIELD_NUMBER: _ClassVar[int]
+    NOT_SENT_REASON_FIELD_NUMBER: _ClassVar[int]
     id: str
     server: str
     tool: str
     sub_agent: str
     args_json: str
-    def __init__(self, id: _Optional[str] = ..., server: _Optional[str] = ..., tool: _Optional[str] = ..., sub_agent: _Optional[str] = ..., args_json: _Optional[str] = ...) -> None: ...
+    not_sent_reason: str
+    def __init__(self, id: _Optional[str] = ..., server: _Optional[str] = ..., tool: _Optional[str] = ..., sub_agent: _Optional[str] = ..., args_json: _Optional[str] = ..., not_sent_reason: _Optional[str] = ...) -> None: ...
 
 class ListApprovalsRequest(_message.Message):
     __slots__ = ("namespace", "page")
@@ -71,16 +73,18 @@ class CallDecision(_message.Message):
     def __init__(self, call_id: _Optional[str] = ..., approved: _Optional[bool] = ..., reason: _Optional[str] = ...) -> None: ...
 
 class DecideApprovalRequest(_message.Message):
-    __slots__ = ("namespace", "agent_instance_id", "decisions", "request_id")
+    __slots__ = ("namespace", "agent_instance_id", "decisions", "request_id", "share_reason")
     NAMESPACE_FIELD_NUMBER: _ClassVar[int]
     AGENT_INSTANCE_ID_FIELD_NUMBER: _ClassVar[int]
     DECISIONS_FIELD_NUMBER: _ClassVar[int]
     REQUEST_ID_FIELD_NUMBER: _ClassVar[int]
+    SHARE_REASON_FIELD_NUMBER: _ClassVar[int]
     namespace: str
     agent_instance_id: str
     decisions: _containers.RepeatedCompositeFieldContainer[CallDecision]
     request_id: str
-    def __init__(self, namespace: _Optional[str] = ..., agent_instance_id: _Optional[str] = ..., decisions: _Optional[_Iterable[_Union[CallDecision, _Mapping]]] = ..., request_id: _Optional[str] = ...) -> None: ...
+    share_reason: bool
+    def __init__(self, namespace: _Optional[str] = ..., agent_instance_id: _Optional[str] = ..., decisions: _Optional[_Iterable[_Union[CallDecision, _Mapping]]] = ..., request_id: _Optional[str] = ..., share_reason: _Optional[bool] = ...) -> None: ...
 
 class DecideApprovalResponse(_message.Message):
     __slots__ = ()

@@ -348,6 +348,7 @@ def test_command_lists_calls_legibly_and_needs_their_ids(company: Company) -> No
         assert company.cli("lead", "approvals", short, vague).status == 2, vague
     assert company.cli("rep", "approvals", short, f"approve {refund.id}").status == 1
 
-    assert company.cli("lead", "approvals", short, f"deny {refund.id} {erase.id} zu groß").status == 0
+    denial = f"deny {refund.id} {erase.id} zu groß"
+    assert company.cli("lead", "approvals", short, denial, "--share-reason").status == 0
     assert reply_text(follow(company, "portal+ann", task)) == "refund=Falsezu groß erase=Falsezu groß"
     assert not company.cli("lead", "approvals").out

@@ -26,7 +26,7 @@ def task(company: Company) -> Task:
 
 def sign(company: Company, task: Task, reason: str = "") -> None:
     decisions = [Decision(call, not reason, reason) for call in pending_calls(task.status)]
-    company.client("lead").decide_approval(NAMESPACE, task.context_id, decisions)
+    company.client("lead").decide_approval(NAMESPACE, task.context_id, decisions, share_reason=True)
 
 
 def once_subscribed(monkeypatch: pytest.MonkeyPatch, act: Callable[[], object]) -> None:
