@@ -3,19 +3,22 @@
 from __future__ import annotations
 
 import re
+import time
 from types import SimpleNamespace
 
 import pytest
 from opentelemetry.trace import NoOpTracer
 
 from kagent_apply.instances.events import OperationEvent, Phase, PhaseResult
-from kagent_apply.model.instance import InstanceName, Operation, State
+from kagent_apply.model.instance import AgentAddress, InstanceName, Operation, State
+from kagent_apply.model.task import WaitingCount
 from kagent_apply.sandboxes.workers import WorkerAllocator
 from kagent_apply.server.telemetry import instrumentation
 from kagent_apply.server.telemetry.events import EventReporter
 from kagent_apply.server.telemetry.metrics import (
     COUNT_CACHE_SECONDS,
     MAX_PAIR_SERIES,
+    ApprovalMetrics,
     AuditMetrics,
     InstanceMetrics,
     OutdatedMetrics,
@@ -153,6 +156,19 @@ def test_pair_series_are_limited() -> None:
     assert value(found, "agent_problems_left_out") == 3000 - MAX_PAIR_SERIES
 
 
+def test_waiting_approvals_are_reported_for_each_agent() -> None:
+    counts = {
+        AgentAddress("shop", "claims"): WaitingCount(tasks=2, since=time.time() - 3600),
+        AgentAddress("shop", "clerk"): WaitingCount(tasks=1, since=time.time() + 3600),
+    }
+    metrics = new_metrics()
+    metrics.registry.register(ApprovalMetrics(lambda: counts))
+    found = scrape(metrics.registry)
+    assert value(found, "waiting_approvals", namespace="shop", agent_template="claims") == 2
+    assert value(found, "longest_approval_wait_seconds", namespace="shop", agent_template="claims") >= 3600
+    assert value(found, "longest_approval_wait_seconds", namespace="shop", agent_template="clerk") == 0
+
+
 def test_registries_are_independent() -> None:
     one, other = new_metrics(), new_metrics()
     one.takeovers.inc()
@@ -163,6 +179,7 @@ def test_guide_lists_every_metric() -> None:
     metrics = new_metrics()
     for collector in (
         PairMetrics(Index()),
+        ApprovalMetrics(dict),
         AuditMetrics(lambda: 0),
         InstanceMetrics(dict),
         OutdatedMetrics(dict, Index()),
@@ -195,7 +212,7 @@ def test_guide_lists_every_label() -> None:
     metrics.operation_seconds.labels("CREATE")
     metrics.steps.labels("CREATE", "restrict", "done")
     metrics.step_seconds.labels("CREATE", "restrict")
-    metrics.tasks.labels("FAILED", "MODEL_UNAVAILABLE")
+    metrics.tasks.labels("shop", "claims", "FAILED", "MODEL_UNAVAILABLE")
     metrics.count_tokens(pair("a").agent, "model", dict.fromkeys(COUNTS, 1))
     labels: dict[str, set[str]] = {}
     for name, series in scrape(metrics.registry):
