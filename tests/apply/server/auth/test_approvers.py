@@ -49,7 +49,7 @@ def choose(task: Task, **approved: bool) -> list[Decision]:
     return [Decision(call, approved[call.name]) for call in calls if call.name in approved]
 
 
-def decide(company: Company, who: str, task: Task, decisions: list[Decision], **options: str) -> str:
+def decide(company: Company, who: str, task: Task, decisions: list[Decision], **options: Any) -> str:
     """Return `OK`, or the reason why the decisions were refused."""
     try:
         company.client(who).decide_approval(NAMESPACE, task.context_id, decisions, **options)

@@ -165,7 +165,9 @@ def test_waiting_approvals_are_reported_for_each_agent() -> None:
     metrics.registry.register(ApprovalMetrics(lambda: counts))
     found = scrape(metrics.registry)
     assert value(found, "waiting_approvals", namespace="shop", agent_template="claims") == 2
-    assert value(found, "longest_approval_wait_seconds", namespace="shop", agent_template="claims") >= 3600
+    waited = value(found, "longest_approval_wait_seconds", namespace="shop", agent_template="claims")
+    assert waited is not None
+    assert waited >= 3600
     assert value(found, "longest_approval_wait_seconds", namespace="shop", agent_template="clerk") == 0
 
 
