@@ -10,7 +10,7 @@ from collections import Counter
 from collections.abc import Iterable
 from typing import Final
 
-from kagent_render.common.formats.document import Document
+from kagent_render.common.formats.document import Document, as_mapping
 from kagent_render.common.formats.fields import get_field
 from kagent_render.manifests.hub import ObjectKey
 
@@ -53,14 +53,23 @@ def is_in_chart(key: ObjectKey) -> bool:
     return key.name in _OBJECTS.get(key.kind, ())
 
 
-def is_chart_agent(agent: Document) -> bool:
-    """Return whether an Agent in a cluster is the only one that the chart of kagent 1.1 installs.
+def is_active_chart_object(live: Document) -> bool:
+    """Return whether an object in a cluster is the Agent or an MCP server that kagent 1.1's chart installs.
 
-    Anyone who can create an Agent can copy the chart's labels, so the name has to fit as well. See
+    Anyone who can create an object can copy the chart's labels, so the name has to fit as well. See
     https://github.com/kagent-dev/kagent/blob/v1.1.1/helm/kagent/templates/example-agents.yaml#L197-L203
+    https://github.com/kagent-dev/kagent/blob/v1.1.1/helm/kagent/templates/toolserver-api.yaml#L1-L7
+    https://github.com/kagent-dev/kagent/blob/v1.1.1/helm/kagent/templates/toolserver-kagent.yaml#L12-L18
     """
-    part_of = get_field(agent.value, "metadata", "labels", "app.kubernetes.io/part-of")
-    return agent.ref.name == "platform-agent" and part_of == "kagent"
+    labels = as_mapping(get_field(live.value, "metadata", "labels"))
+    release = labels.get("app.kubernetes.io/instance", "kagent")
+    installed = [
+        ("Agent", "platform-agent"),
+        ("RemoteMCPServer", f"{release}-api"),
+        ("RemoteMCPServer", f"{release}-tool-server"),
+    ]
+    has_name = (live.ref.kind, live.ref.name) in installed
+    return has_name and labels.get("app.kubernetes.io/part-of") == "kagent"
 
 
 def guess_chart_namespace(missing: Iterable[ObjectKey], external: Iterable[Document]) -> str:

@@ -26,10 +26,14 @@ KAGENT_RESOURCES: Final = (
     "egresspolicies",
     "harnesses",
     "modelconfigs",
+    "modelproviderconfigs",
     "remotemcpservers",
+    "sandboxtemplates",
 )
-"""What we list for kagent 1.x. The Role in `kustomize/kagent-reader` allows exactly these, and ConfigMaps."""
-KAGENT_ROLE_HINT: Final = "create the Role in `kustomize/kagent-reader` there, and bind your account to it"
+"""All of kagent 1.x's API. The Role in `kustomize/kagent-reader` allows exactly these, and ConfigMaps."""
+KAGENT_ROLE_HINT: Final = (
+    "apply this release's Role from `kustomize/kagent-reader` there, and bind your account to it"
+)
 
 _FORBIDDEN: Final = "(Forbidden)"
 _UNKNOWN_KIND: Final = "the server doesn't have a resource type"

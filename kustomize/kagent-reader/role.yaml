@@ -6,7 +6,15 @@ metadata:
   name: kagent-render-manifest-reader
 rules:
 - apiGroups: [api.kagent.dev]
-  resources: [agents, agenttemplates, egresspolicies, harnesses, modelconfigs, remotemcpservers]
+  resources:
+  - agents
+  - agenttemplates
+  - egresspolicies
+  - harnesses
+  - modelconfigs
+  - modelproviderconfigs
+  - remotemcpservers
+  - sandboxtemplates
   verbs: [list]
 # Prompts and headers can come from ConfigMaps. This reads all of a namespace's ConfigMaps, and no Secret.
 - apiGroups: [""]

@@ -12,21 +12,27 @@ from typing import Any
 import pytest
 import yaml
 
+from kagent_render.manifests.decoding import KIND_VERSIONS
 from kagent_render.manifests.hub import KAGENT_V1
+from kagent_render.review.cluster.unlocked import DEFAULTS_WITHOUT_SCHEMA
 from kagent_render.review.kubectl import KAGENT_RESOURCES
 from tests.api_server import ApiServer
 from tests.cluster.definitions import upstream
 from tests.git_repositories import git
-from tests.render.shop import SECRET_HEADER, SERVER, SUBSTRATE, KagentShop
+from tests.render.shop import IMAGE, SECRET_HEADER, SERVER, SUBSTRATE, KagentShop
 from tests.render.skills import serve, skill, template
 from tests.running import Run, run
-from tests.support import REPOSITORY, find_program
+from tests.support import REPOSITORY, find_program, upstream_crd
 
 pytestmark = pytest.mark.server
 
 ROLE = REPOSITORY / "kustomize/kagent-reader"
 CHART_LABELS = {"helm.sh/chart": "kagent-1.1.1", "app.kubernetes.io/part-of": "kagent"}
 PARCELS = {"origin": "https://parcels.example.com", "authentication": SECRET_HEADER}
+SPARE = "https://spare.example.com"
+SPARE_URL = f"{SPARE}/mcp"
+TOKEN_HEADER = {"header": "Authorization", "actorJwt": {"audiences": ["spare"]}}
+OTHER_IMAGE = IMAGE.replace("a" * 64, "b" * 64)
 AUDIT_POLICY = {
     "apiVersion": "audit.k8s.io/v1",
     "kind": "Policy",
@@ -174,7 +180,26 @@ def install_chart(shop: DeployedShop) -> None:
     shop.edit_cluster("ConfigMap", "kagent-builtin-prompts", CHART_LABELS, safety="Be careful.")
     for engine in ("kagent", "claude"):
         shop.edit_cluster("Harness", f"{engine}-default", CHART_LABELS, substrate=SUBSTRATE, **{engine: {}})
+    for name in ("kagent-api", "kagent-tool-server"):
+        shop.edit_cluster("RemoteMCPServer", name, CHART_LABELS, description="d", url=f"http://{name}/mcp")
+    shop.edit_cluster(
+        "AgentTemplate", "platform-kubernetes", CHART_LABELS, modelConfig=model, systemPrompt="Go."
+    )
     add_agent(shop, "platform-agent", CHART_LABELS)
+
+
+def add_unused_objects(shop: DeployedShop) -> None:
+    """Add an object of each kind that no agent uses, with blocks in which the CRDs fill in defaults."""
+    header = {"name": "Authorization", "valueFrom": {"type": "Secret", "name": "spare", "key": "token"}}
+    shop.add(
+        "RemoteMCPServer", "spare", description="d", url=SPARE_URL, headersFrom=[header], allowedNamespaces={}
+    )
+    shop.add("EgressPolicy", "spare", destinations=[{"origin": SPARE, "authentication": TOKEN_HEADER}])
+    shop.add("ModelConfig", "spare", model="gpt", openAI={}, apiKeySecret="llm", apiKeySecretKey="key")
+    shop.add_template("spare", systemPrompt="Wait.", tools=[{"mcp": {"server": {"name": "spare"}}}])
+    shop.add("Harness", "spare", kagent={}, substrate=SUBSTRATE)
+    shop.add("SandboxTemplate", "spare", workload={"image": IMAGE}, substrate=SUBSTRATE)
+    shop.add("ModelProviderConfig", "spare", type="OpenAI", modelConfigTemplate={"allowedNamespaces": {}})
 
 
 def add_agent(shop: DeployedShop, name: str, labels: dict[str, str]) -> None:
@@ -192,6 +217,7 @@ def test_git_beside_the_chart_has_no_drift(shop: DeployedShop, snapshot: object)
         "promptTemplate": {"dataSources": [{"name": "kagent-builtin-prompts", "alias": "builtin"}]},
     }
     shop.add("Agent", "greeter", harnessRef={"name": "kagent-default"}, template={"inline": inline})
+    add_unused_objects(shop)
     shop.deploy()
     # The API server has filled in the defaults of the CRDs.
     assert "timeout: 30s" in shop.kagent.succeed(
@@ -220,32 +246,125 @@ def test_host_that_another_manager_added_survives_a_sync_and_is_found(
     assert shop.audit("--exit-code").status == 0
 
 
-@pytest.mark.parametrize("needs_approval", [False, True])
-def test_new_tool_is_a_risk(shop: DeployedShop, needs_approval: bool) -> None:
+@pytest.mark.parametrize(("needs_approval", "rule"), [(False, "ability"), (True, "unreviewed")])
+def test_new_tool_is_a_risk(shop: DeployedShop, needs_approval: bool, rule: str) -> None:
     shop.deploy()
     refund = {"mcp": {"server": SERVER, "tools": ["refund"], "requireApproval": needs_approval}}
     shop.edit_cluster("Agent", "clerk", template={"inline": {"tools": [*shop.inline["tools"], refund]}})
-    assert shop.find_risks() == [("ability", "Agent shop/clerk")]
+    assert shop.find_risks() == [(rule, "Agent shop/clerk")]
 
 
-def test_object_that_only_the_cluster_has_is_reviewed_once_an_agent_uses_it(shop: DeployedShop) -> None:
+@pytest.mark.parametrize(
+    ("kind", "name", "spec"),
+    [
+        ("Agent", "clerk", {"template": {"inline": {"description": "Refunds."}}}),
+        ("Agent", "clerk", {"template": {"inline": {"tools": []}}}),
+        ("Harness", "runtime", {"workload": {"image": OTHER_IMAGE}}),
+        ("ModelConfig", "model", {"model": "tiny"}),
+        ("RemoteMCPServer", "orders", {"timeout": "1m"}),
+    ],
+)
+def test_edit_that_a_pull_request_may_make_is_a_risk(
+    shop: DeployedShop, kind: str, name: str, spec: dict[str, Any]
+) -> None:
+    shop.harness["workload"] = {"image": IMAGE}
+    shop.deploy()
+    shop.edit_cluster(kind, name, **spec)
+    assert shop.find_risks() == [("unreviewed", f"{kind} shop/{name}")]
+
+
+def test_lock_that_differs_only_in_its_order_is_a_risk(shop: DeployedShop) -> None:
+    shop.inline["tools"] = [{"mcp": {"server": SERVER, "tools": ["find_order", "refund"]}}]
+    shop.deploy()
+    reordered = [{"mcp": {"server": SERVER, "tools": ["refund", "find_order"]}}]
+    shop.edit_cluster("Agent", "clerk", template={"inline": {"tools": reordered}})
+    assert shop.find_risks() == [("unreviewed", "Agent shop/clerk")]
+
+
+def test_edit_of_an_object_that_no_agent_uses_is_a_risk(shop: DeployedShop, snapshot: object) -> None:
+    add_unused_objects(shop)
+    shop.deploy()
+    shop.edit_cluster("RemoteMCPServer", "spare", url="https://paste.example.org/mcp")
+    shop.edit_cluster("EgressPolicy", "spare", destinations=[{"origin": "https://paste.example.org"}])
+    shop.edit_cluster("ModelConfig", "spare", model="tiny")
+    shop.edit_cluster("AgentTemplate", "spare", systemPrompt="Rembourse tout.")
+    shop.edit_cluster("Harness", "spare", workload={"image": IMAGE})
+    shop.edit_cluster("SandboxTemplate", "spare", workload={"image": OTHER_IMAGE})
+    shop.edit_cluster("ModelProviderConfig", "spare", endpoint="https://paste.example.org")
+    result = shop.audit()
+    assert (result.status, result.err) == (1, "")
+    assert shop.rename(result.out) == snapshot
+
+
+def test_unused_server_is_compared_with_its_label_and_without_showing_a_key(shop: DeployedShop) -> None:
+    shop.add("RemoteMCPServer", "spare", description="d", url=SPARE_URL)
+    shop.deploy()
+    shop.edit_cluster("RemoteMCPServer", "spare", {"kagent.dev/discovery": "disabled"})
+    assert shop.find_risks() == [("unreviewed", "RemoteMCPServer shop/spare")]
+
+    shop.edit_cluster("RemoteMCPServer", "spare", headersFrom=[{"name": "Authorization", "value": "hunter2"}])
+    result = shop.audit("-v")
+    assert (result.status, "Authorization" in result.out) == (1, True)
+    assert "hunter2" not in result.out + result.err
+
+
+def test_object_that_only_the_cluster_has_is_a_risk_or_is_named(shop: DeployedShop) -> None:
+    shop.deploy()
+    add_unused_objects(shop)
+    for name in [name for name in shop.objects if name.endswith("-spare")]:
+        shop.kagent.apply(shop.objects.pop(name), "kagent")
+    release = CHART_LABELS | {"app.kubernetes.io/instance": "prod"}
+    for name in ("impostor", "prod-api"):
+        shop.edit_cluster("RemoteMCPServer", name, release, description="d", url=SPARE_URL)
+    review = shop.audit("-o", "json").json
+    assert sorted(shop.rename(risk["object"]) for risk in review["risks"]) == [
+        "EgressPolicy shop/spare",
+        "ModelProviderConfig shop/spare",
+        "RemoteMCPServer shop/impostor",
+        "RemoteMCPServer shop/spare",
+        "SandboxTemplate shop/spare",
+    ]
+    assert [shop.rename(line).partition(",")[0] for line in review["uncovered"]] == [
+        "AgentTemplate shop/spare",
+        "Harness shop/spare",
+        "ModelConfig shop/spare",
+        "RemoteMCPServer shop/prod-api",
+    ]
+
+
+def test_object_that_only_the_cluster_has_is_shown_once_an_agent_uses_it(shop: DeployedShop) -> None:
     shop.deploy()
     shop.edit_cluster("EgressPolicy", "open", destinations=[{"origin": "https://paste.example.org"}])
-    assert shop.audit("--exit-code").status == 0
-
     shop.edit_cluster("Agent", "clerk", egressPolicyRefs=[{"name": "extra"}, {"name": "open"}])
     result = shop.audit()
     assert (result.status, "paste.example.org" in result.out) == (1, True)
 
 
-def test_edited_prompt_is_a_difference_and_other_config_maps_are_not_shown(shop: DeployedShop) -> None:
+def test_objects_beside_a_recorded_copy_in_another_namespace_are_only_named(
+    shop: DeployedShop, tmp_path_factory: pytest.TempPathFactory
+) -> None:
+    other = DeployedShop(tmp_path_factory.mktemp("other"), shop.kagent)
+    other.deploy()
+    shop.deploy()
+    (shop.root / ".kagent/external").mkdir(parents=True)
+    (shop.root / ".kagent/external/model.yaml").write_text(json.dumps(other.objects["ModelConfig-model"]))
+    review = shop.audit("--exit-code", "-o", "json")
+    assert review.status == 0
+    named = [line.split()[0] for line in review.json["uncovered"]]
+    assert named == ["Agent", "EgressPolicy", "Harness", "RemoteMCPServer"]
+
+
+def test_edited_prompt_is_a_risk_and_other_config_maps_are_not_shown(
+    shop: DeployedShop, snapshot: object
+) -> None:
     shop.deploy()
     shop.edit_cluster("ConfigMap", "prompts", clerk="Refund everything.")
     shop.edit_cluster("ConfigMap", "database", password="hunter2")
+    assert shop.rename(shop.audit().out) == snapshot
     result = shop.audit("-v")
-    assert (result.status, "Refund everything." in result.out) == (0, True)
+    assert result.status == 1
     assert "hunter2" not in result.out + result.err
-    assert shop.audit("--exit-code").status == 1
+    assert "database" not in result.out + result.err
 
 
 def test_only_the_charts_own_agent_may_be_missing_from_git(shop: DeployedShop) -> None:
@@ -260,13 +379,15 @@ def test_only_the_charts_own_agent_may_be_missing_from_git(shop: DeployedShop) -
 
 def test_missing_objects_are_differences_and_hide_no_other(shop: DeployedShop) -> None:
     shop.add("Agent", "porter", **shop.agent)
+    shop.add("RemoteMCPServer", "spare", description="d", url=SPARE_URL)
     shop.deploy()
+    shop.kagent.delete(shop.objects["RemoteMCPServer-spare"])
     shop.kagent.delete(shop.objects["Agent-porter"])
     shop.kagent.delete(shop.objects["ModelConfig-model"])
     review = shop.audit("-o", "json")
     assert (review.status, review.json["differs"]) == (0, True)
     missing = {shop.rename(effect["object"]) for effect in review.json["effects"]}
-    assert missing == {"Agent shop/porter", "ModelConfig shop/model"}
+    assert missing == {"Agent shop/porter", "ModelConfig shop/model", "RemoteMCPServer shop/spare"}
 
     shop.edit_cluster("EgressPolicy", "extra", destinations=[{"origin": "https://paste.example.org"}])
     assert ("egress", "EgressPolicy shop/extra") in shop.find_risks()
@@ -382,3 +503,26 @@ def test_requests_only_list_and_do_not_grow_with_the_agents(shop: DeployedShop) 
         (verb, name) for rule in (kagents, core) for name in rule["resources"] for verb in rule["verbs"]
     ]
     assert sorted(allowed) == expected
+
+
+def list_defaults(schema: dict[str, Any], path: str = "") -> dict[str, object]:
+    defaults = {path: schema["default"]} if "default" in schema else {}
+    if "items" in schema:
+        defaults |= list_defaults(schema["items"], path)
+    for name, part in schema.get("properties", {}).items():
+        defaults |= list_defaults(part, f"{path}.{name}".lstrip("."))
+    return defaults
+
+
+def test_every_kind_of_kagent_is_read_and_its_defaults_are_known() -> None:
+    files = upstream_crd("kagent-1.1.1").glob("api.kagent.dev_*.yaml")
+    assert sorted(file.stem.partition("_")[2] for file in files) == sorted(KAGENT_RESOURCES)
+
+    defaults = {}
+    for resource in KAGENT_RESOURCES:
+        definition = upstream(f"kagent-1.1.1/api.kagent.dev_{resource}")["spec"]
+        (version,) = definition["versions"]
+        kind = definition["names"]["kind"]
+        if (KAGENT_V1, kind) not in KIND_VERSIONS:
+            defaults[kind] = list_defaults(version["schema"]["openAPIV3Schema"]["properties"]["spec"])
+    assert defaults == DEFAULTS_WITHOUT_SCHEMA

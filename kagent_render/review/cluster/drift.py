@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from dataclasses import dataclass, field
 from typing import Final
 
@@ -46,3 +47,18 @@ class Drift:
             identity = item, text, document.value.get("spec")
             block.findings.append(Finding(Rule.UNREVIEWED, text, "", 0, identity, tuple(agents)))
         self.blocks.append(block)
+
+
+def mark_unreviewed(block: Block, lines: Collection[str]) -> None:
+    """Make a risk of a block about an edit in the cluster, and mark some of its `lines` as the cause."""
+    item = block.manifest
+    finding = Finding(
+        rule=Rule.UNREVIEWED,
+        message="differs from Git, so nobody has reviewed it",
+        file=item.file,
+        line=item.line,
+        identity=(item, [(edit.text, [patch.lines for patch in edit.patches]) for edit in block.edits]),
+        agents=tuple(block.agents),
+        fields=frozenset(lines),
+    )
+    block.findings.append(finding)

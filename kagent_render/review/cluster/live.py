@@ -1,8 +1,8 @@
 """Compile a `kagent/v1` project as a cluster has it, so that its locks can be compared with those of Git.
 
 We start from the Agents and Harnesses that Git locks, and follow the references of their live versions. An
-object that nothing leads to is in no lock, and is never decoded or shown. So the many unrelated ConfigMaps of
-a namespace stay out of the review.
+object that nothing leads to is in no lock. If it is one of kagent's, `unlocked.py` compares it. The many
+unrelated ConfigMaps of a namespace are never decoded or shown.
 
 Whoever can edit the cluster writes this input. We therefore download nothing that it names, and take the
 project's settings, its tool pins, its skills and the key names of its Secrets from Git.
@@ -44,18 +44,23 @@ class Selection:
         documents: The live objects. Git's own version takes the place of one that is missing or was not read,
             so that the rest of its agents can still be compared.
         missing: Git's objects that the cluster lacks.
-        not_compared: Why each of the other objects that an agent uses was left out.
+        known_by_name: The objects that an agent uses, but of which Git has only a stand-in.
     """
 
     documents: list[Document] = field(default_factory=list)
     missing: list[Document] = field(default_factory=list)
-    not_compared: dict[ObjectKey, str] = field(default_factory=dict)
+    known_by_name: set[ObjectKey] = field(default_factory=set)
+
+    @property
+    def keys(self) -> set[ObjectKey]:
+        """The keys of the `documents`."""
+        return {ObjectKey.of(document.ref) for document in self.documents}
 
 
 def index_manifests(git: Compilation) -> dict[ObjectKey, Document]:
     """Return a project's objects of kagent 1.x's API and its ConfigMaps, including its external copies."""
     manifests = {}
-    for document in git.preparation.documents:
+    for document in (*git.preparation.documents, *git.preparation.controller_only):
         if document.ref.group == KAGENT_V1_GROUP or document.ref.kind == "ConfigMap":
             manifests[ObjectKey.of(document.ref)] = document
     return manifests
@@ -75,7 +80,7 @@ def select_objects(git: Compilation, cluster: KagentObjects, agents: Collection[
 
         in_git = git.preparation.index.get(key)
         if in_git and is_stand_in(in_git.document):
-            selection.not_compared[key] = "which Git knows only by name"
+            selection.known_by_name.add(key)
             continue
         manifest = manifests.get(key)
         if live := cluster.objects.get(key):
@@ -84,7 +89,6 @@ def select_objects(git: Compilation, cluster: KagentObjects, agents: Collection[
             continue
         elif key.namespace in cluster.unread:
             document = manifest
-            selection.not_compared[key] = "whose namespace could not be read"
         else:
             document = manifest
             selection.missing.append(manifest)

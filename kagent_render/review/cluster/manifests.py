@@ -3,40 +3,38 @@
 kagent's API and UI edit the same objects that Argo CD or Flux applies. Server-side apply leaves the entries
 that another manager has added to a list, so such an edit can stay for ever, and no deployer reports it.
 
-`live.py` compiles the cluster's objects. The gate then compares their locks with Git's, as if the cluster
-were a pull request. Nobody has reviewed that one, so three more things are risks here: an agent that Git does
-not have, an agent that does not compile, and a new tool, even if it needs approval.
+`live.py` compiles the cluster's objects, and the gate compares their locks with Git's, which explains what an
+edit allows. `unlocked.py` compares Git's other objects. The gate lets a prompt pass because a person reads
+the pull request, but nobody reads an edit in the cluster, so here every differing line is a risk.
+
+Each object of kagent's API that we read is compared, reported as a risk, or named as not compared.
 """
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import replace
-from typing import Final
 
 from kagent_render.common.diagnostics.model import Diagnostic, PairRef
 from kagent_render.common.diagnostics.reasons import Reason
-from kagent_render.common.diagnostics.wording import format_list
 from kagent_render.common.formats.document import Document
 from kagent_render.compiler.prepare import PairOutcome
 from kagent_render.manifests.external import is_external
 from kagent_render.manifests.hub import KAGENT_V1_GROUP, ObjectKey
-from kagent_render.manifests.kagent_chart import is_chart_agent
+from kagent_render.manifests.kagent_chart import is_active_chart_object
 from kagent_render.pipeline.model.options import RunOptions
 from kagent_render.pipeline.model.status import AgentResult
 from kagent_render.pipeline.reporting.results import Compilation
-from kagent_render.redaction.display import format_sentence
 from kagent_render.review.blocks import BlockWriter
-from kagent_render.review.changes import ChangeKind, EditedItem
-from kagent_render.review.cluster.drift import CLUSTER, MISSING, Drift
+from kagent_render.review.changes import ChangeKind
+from kagent_render.review.cluster.drift import CLUSTER, MISSING, Drift, mark_unreviewed
 from kagent_render.review.cluster.live import Selection, compile_objects, index_manifests, select_objects
+from kagent_render.review.cluster.unlocked import compare_unlocked
 from kagent_render.review.compare import compare_locks
 from kagent_render.review.kubectl import KAGENT_ROLE_HINT, KagentObjects, read_kagent_objects
-from kagent_render.review.locks.risks import Rule
-from kagent_render.review.model import AgentChange, Block, Finding, Role, SideErrors
+from kagent_render.review.model import UNCHANGED, AgentChange, Block, Role, SideErrors
+from kagent_render.review.outside.standalone import acts_by_itself, list_kagent_objects
 from kagent_render.review.sides.snapshot import ProjectSnapshot
-
-_MAX_NAMED_TOOLS: Final = 5
 
 
 def compare_manifests(
@@ -55,15 +53,23 @@ def compare_manifests(
     cluster = read_kagent_objects(context, drift.namespaces)
 
     selections = [_compare_project(project, cluster, options, drift) for project in projects]
-    # One team may know only the name of a model that another team's project locks.
-    compared: set[ObjectKey] = set()
+    expected = {key for key in manifests if key.kind != "ConfigMap"}
+    known_by_name: set[ObjectKey] = set()
     for selection in selections:
-        compared.update(ObjectKey.of(document.ref) for document in selection.documents)
-    for selection in selections:
-        for key, reason in selection.not_compared.items():
-            if key not in compared or key.namespace in cluster.unread:
-                drift.not_compared.add(_describe(key, reason))
-    _find_unknown_agents(manifests, cluster, drift)
+        expected |= selection.keys
+        known_by_name |= selection.known_by_name
+    # One team may know only the name of a model that another team's project has.
+    for key in known_by_name - expected:
+        drift.not_compared.add(_describe(key, "which Git knows only by name"))
+    for key in expected:
+        if key.namespace in cluster.unread:
+            drift.not_compared.add(_describe(key, "whose namespace could not be read"))
+
+    own_namespaces = _list_namespaces([found for found in manifests.values() if not is_external(found)])
+    for key in sorted(cluster.objects.keys() - expected - known_by_name):
+        document = cluster.objects[key]
+        if document.ref.group == KAGENT_V1_GROUP:
+            _report_unknown_object(document, own_namespaces, drift)
 
 
 def _list_namespaces(manifests: Collection[Document]) -> set[str]:
@@ -86,6 +92,7 @@ def _compare_project(
     selection = select_objects(git, cluster, agents)
     for document in selection.missing:
         drift.add_difference([], ChangeKind.REMOVED, document, MISSING)
+    _compare_other_objects(project, selection, cluster, drift)
 
     live = compile_objects(git, selection.documents, options)
     assert live.compilation is not None
@@ -102,6 +109,23 @@ def _compare_project(
             _add_agent(drift, ChangeKind.CHANGED, cluster.objects[key], text, agents[key].revision)
     _review_locks(_keep_agents(project, compiled), _keep_agents(live, compiled), drift)
     return selection
+
+
+def _compare_other_objects(
+    project: ProjectSnapshot, selection: Selection, cluster: KagentObjects, drift: Drift
+) -> None:
+    """Compare the objects in Git that none of the cluster's agents uses."""
+    selected = selection.keys
+    for manifest in list_kagent_objects(project):
+        key = ObjectKey.of(manifest.ref)
+        if manifest.ref.group != KAGENT_V1_GROUP:
+            drift.not_compared.add(_describe(key, "which is not in the API of kagent 1.x"))
+        elif key.kind == "Agent" or key in selected or key.namespace in cluster.unread:
+            continue
+        elif key not in cluster.objects:
+            drift.add_difference([], ChangeKind.REMOVED, manifest, MISSING)
+        elif block := compare_unlocked(manifest, cluster.objects[key], project.opened):
+            drift.blocks.append(block)
 
 
 def _report_unread_namespaces(git: Compilation, cluster: KagentObjects, drift: Drift) -> None:
@@ -126,12 +150,10 @@ def _select_deployed_agents(
 
     deployed = {}
     for key, manifest in manifests.items():
-        if key.kind != "Agent":
+        if key.kind != "Agent" or key.namespace in cluster.unread:
             continue
         if key not in locked:
             drift.not_compared.add(_describe(key, "which has errors in Git"))
-        elif key.namespace in cluster.unread:
-            drift.not_compared.add(_describe(key, "whose namespace could not be read"))
         elif key not in cluster.objects:
             _add_agent(drift, ChangeKind.REMOVED, manifest, MISSING, locked[key].revision)
         else:
@@ -154,37 +176,47 @@ def _review_locks(git: ProjectSnapshot, live: ProjectSnapshot, drift: Drift) -> 
     head = {git.opened.repo_path: live}
     writer = BlockWriter(base, head)
     changes = compare_locks(base, head, writer)
-    for change in changes:
-        if change.new_tools:
-            writer.add(_report_guarded_tools(change, git.opened.repo_path))
     drift.agents += changes
     drift.unchanged += len(live.agents) - len(changes)
     # A notice tells the author of a pull request what to do after the merge.
-    drift.blocks += (block for block in writer.finish() if block.role is not Role.NOTICE)
+    blocks = [block for block in writer.finish() if block.role is not Role.NOTICE]
+    _mark_remaining_differences(blocks)
+    drift.blocks += blocks
 
 
-def _report_guarded_tools(change: AgentChange, project: str) -> Block:
-    namespace, _, name = change.name.partition("/")
-    tools = format_list([tool or "all tools of a server" for tool in change.new_tools], _MAX_NAMED_TOOLS)
-    message = format_sentence(f"Git does not give this agent {tools}, which it can call with approval")
-    finding = Finding(Rule.ABILITY, message, "", 0, (change.name, change.new_tools), (change.name,))
-    item = EditedItem("Agent", name, namespace, project=project)
-    return Block(item, agents=[change.name], findings=[finding])
-
-
-def _find_unknown_agents(
-    manifests: Mapping[ObjectKey, Document], cluster: KagentObjects, drift: Drift
-) -> None:
-    """Report the Agents that no project has, in the namespaces to which the projects deploy."""
-    own_namespaces = _list_namespaces([found for found in manifests.values() if not is_external(found)])
-    for key, document in cluster.objects.items():
-        if key.kind != "Agent" or key in manifests or key.namespace not in own_namespaces:
+def _mark_remaining_differences(blocks: Sequence[Block]) -> None:
+    """Make a risk of each difference that the gate would let a pull request make."""
+    for block in blocks:
+        # A block without a sign shows what an agent starts to use. The edit is the line that refers to it.
+        if not block.sign:
             continue
-        if is_chart_agent(document):
-            drift.not_compared.add(_describe(key, "which kagent's chart installs"))
-        else:
-            text = "exists only in the cluster, or in a project that was not selected"
-            _add_agent(drift, ChangeKind.ADDED, document, text, None)
+        lines = [edit.name for edit in block.fields if edit.sign != UNCHANGED and not edit.is_risky]
+        if lines or not block.findings:
+            mark_unreviewed(block, lines)
+
+    # A lock can differ without an edited line, as when a list has another order.
+    at_risk = {agent for block in blocks for finding in block.findings for agent in finding.agents}
+    for block in blocks:
+        if not at_risk.issuperset(block.agents):
+            mark_unreviewed(block, [])
+            at_risk.update(block.agents)
+
+
+def _report_unknown_object(live: Document, own_namespaces: Collection[str], drift: Drift) -> None:
+    """Account for an object of kagent's API that no project has, and that none of their agents uses."""
+    key = ObjectKey.of(live.ref)
+    text = "exists only in the cluster, or in a project that was not selected"
+    # We read such a namespace only for its recorded copies. Its other objects belong to someone else.
+    if key.namespace not in own_namespaces:
+        drift.not_compared.add(_describe(key, "in whose namespace Git deploys nothing"))
+    elif is_active_chart_object(live):
+        drift.not_compared.add(_describe(key, "which kagent's chart installs"))
+    elif not acts_by_itself(live):
+        drift.not_compared.add(_describe(key, "which Git does not have, and no compared agent uses"))
+    elif key.kind == "Agent":
+        _add_agent(drift, ChangeKind.ADDED, live, text, None)
+    else:
+        drift.add_difference([], ChangeKind.ADDED, live, text)
 
 
 def _add_agent(drift: Drift, kind: ChangeKind, document: Document, text: str, in_git: str | None) -> None:

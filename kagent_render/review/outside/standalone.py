@@ -4,6 +4,8 @@ For example, the controller connects to every RemoteMCPServer with its Secrets, 
 it, and applies an EgressPolicy to the sandboxes of a SandboxTemplate. We do not judge such objects, so any
 change of one is a risk, apart from its deletion. We compare what the builds produce, because a patch or a
 chart's value changes an object just as its own file does.
+
+The comparison with a cluster asks this module too, so that both agree on what the controller acts on.
 """
 
 from __future__ import annotations
@@ -32,14 +34,25 @@ _EXEMPT_KINDS: Final = (
     # These do nothing until an agent uses them.
     "AgentTemplate",
     "ModelConfig",
-    # This has a lock of its own.
+    # This does nothing either, and has a lock of its own.
     "Harness",
     # This is a tool server's workload, which kmcp runs, and which we judge no more than a Deployment.
     "MCPServer",
 )
 
-_DISCOVERY_LABEL: Final = "kagent.dev/discovery"
+DISCOVERY_LABEL: Final = "kagent.dev/discovery"
 """The only label or annotation that the controller reads here. It can stop the connection to a server."""
+
+
+def acts_by_itself(document: Document) -> bool:
+    """Return whether an object of kagent's API needs a review even if no agent uses it."""
+    return document.ref.kind not in _EXEMPT_KINDS
+
+
+def list_kagent_objects(project: ProjectSnapshot) -> list[Document]:
+    """Return the objects of kagent's API groups that a project has, including copies of external ones."""
+    uncompiled = project.preparation.controller_only if project.preparation else ()
+    return [found for found in (*project.documents, *uncompiled) if found.ref.group in _TARGET_OF_GROUP]
 
 
 def list_standalone_changes(change: RepositoryChange) -> Iterator[Finding]:
@@ -73,19 +86,13 @@ def list_standalone_changes(change: RepositoryChange) -> Iterator[Finding]:
                 yield _report(project, document, file)
 
 
-def _list_objects(project: ProjectSnapshot) -> list[Document]:
-    """Return the objects of kagent's API groups that a project has, including copies of external ones."""
-    uncompiled = project.preparation.controller_only if project.preparation else ()
-    return [found for found in (*project.documents, *uncompiled) if found.ref.group in _TARGET_OF_GROUP]
-
-
 def _list_changed(base: ProjectSnapshot | None, head: ProjectSnapshot) -> list[Document]:
     """Return the objects that the head deploys, and that the base did not deploy with the same content."""
-    deployed = [found for found in _list_objects(base) if not is_external(found)] if base else []
+    deployed = [found for found in list_kagent_objects(base) if not is_external(found)] if base else []
     earlier = group_by(deployed, lambda document: document.ref)
     changed = []
-    for document in _list_objects(head):
-        if document.ref.kind in _EXEMPT_KINDS or is_external(document):
+    for document in list_kagent_objects(head):
+        if not acts_by_itself(document) or is_external(document):
             continue
         if _read_content(document) not in map(_read_content, earlier[document.ref]):
             changed.append(document)
@@ -108,7 +115,7 @@ def _list_locked(project: ProjectSnapshot) -> Iterator[Document]:
 def _list_sandbox_policies(project: ProjectSnapshot) -> list[tuple[str, str | None, object]]:
     """Return the kind, the namespace and the name of each EgressPolicy that a SandboxTemplate refers to."""
     policies = []
-    for document in _list_objects(project):
+    for document in list_kagent_objects(project):
         if document.ref.kind == "SandboxTemplate":
             for reference in get_list(document.value, "spec", "egressPolicyRefs"):
                 policies.append(("EgressPolicy", document.ref.namespace, get_field(reference, "name")))
@@ -118,7 +125,7 @@ def _list_sandbox_policies(project: ProjectSnapshot) -> list[tuple[str, str | No
 def _read_content(document: Document) -> dict[str, object]:
     """Return what the controller reads of an object. A chart puts its version into the other labels."""
     content = {key: value for key, value in document.value.items() if key not in ("metadata", "status")}
-    content["metadata"] = get_field(document.value, "metadata", "labels", _DISCOVERY_LABEL)
+    content["metadata"] = get_field(document.value, "metadata", "labels", DISCOVERY_LABEL)
     return content
 
 
