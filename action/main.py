@@ -14,7 +14,7 @@ from pathlib import Path
 from action.commits import find_base, find_head
 from action.diff import Review, describe, review_commits, run_diff
 from action.git import EMPTY_TREE, Remote
-from action.github import Json
+from action.github import Json, get
 from action.runner import (
     Inputs,
     ReviewError,
@@ -46,6 +46,11 @@ def review_event(name: str, event: Json, inputs: Inputs) -> int:
     """Write the annotations, comment, summary and outputs for an event, and return the exit status."""
     if name == "push" and event.get("deleted"):
         annotate("notice", "Nothing was reviewed: this push deletes its branch")
+        return 0
+    # A release bot may label a pull request after its merge, and the job then has the target branch checked
+    # out. One that is only closed can be reopened with its checks, so it must not pass without a review.
+    if get(event, "pull_request", "merged"):
+        annotate("notice", "Nothing was reviewed: this pull request is already merged")
         return 0
     head = find_head(name, event)
     remote = Remote(inputs.token)

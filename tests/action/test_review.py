@@ -472,3 +472,20 @@ def test_forced_colour_hides_no_approval(github: GitHub) -> None:
     github.job.variables.update(CLICOLOR_FORCE="1", GH_FORCE_TTY="1", FORCE_COLOR="1")
     approve(github)
     assert "\x1b" not in github.comment
+
+
+def test_event_of_a_merged_pull_request_reviews_nothing(github: GitHub) -> None:
+    github.gain()
+    event = github.make_event("labeled", "bob", "released")
+    github.merge()
+    event["pull_request"] |= {"state": "closed", "merged": True}
+    github.refused = ""  # Any request would fail.
+    assert github.job.review("pull_request", event) == 0
+    assert github.job.log == "::notice::Nothing was reviewed: this pull request is already merged\n"
+    assert github.job.outputs == {}
+
+
+def test_closed_pull_request_is_still_reviewed_because_it_can_be_reopened(github: GitHub) -> None:
+    github.gain()
+    github.pull |= {"state": "closed", "merged": False}
+    assert github.send("edited") == 1

@@ -51,8 +51,9 @@ class ActJob(Job):
             command, cwd=self.checkout, env=environment, input="", capture_output=True, text=True
         )
         self.log = result.stdout + result.stderr
-        assert "changed=" in self.log, self.log  # The review ran to its end.
-        assert "Success - Main Check" in self.log, self.log
+        if not event.get("pull_request", {}).get("merged"):
+            assert "changed=" in self.log, self.log  # The review ran to its end.
+            assert "Success - Main Check" in self.log, self.log
         return result.returncode
 
 
@@ -102,6 +103,17 @@ def test_pull_request_from_first_edit_to_merge(team: GitHub) -> None:
     assert team.relabel("bob") == 0
     assert team.enqueue() == 0
     assert team.push(team.merge()) == 0
+
+
+def test_label_after_the_merge_passes_even_if_main_is_stale(team: GitHub) -> None:
+    team.gain()
+    event = team.make_event("labeled", "bob", "released")
+    team.merge()
+    edit(team.path / "agents.yaml", "Find out why", "Explain why")
+    commit_all(team.path)
+    event["pull_request"] |= {"state": "closed", "merged": True}
+    assert team.job.review("pull_request", event) == 0, team.job.log
+    assert "already merged" in team.job.log
 
 
 @pytest.mark.long
