@@ -49,8 +49,10 @@ def run_workflow(
         runs = {"using": "composite", "steps": [{"shell": "bash", "run": script}]}
         (directory / name / "action.yml").write_text(json.dumps({"name": name, "runs": runs}))
         command.append(f"--local-repository={step['uses']}={directory / name}")
-    (directory / "python/pip").write_text("#!/bin/sh\n")
-    (directory / "python/pip").chmod(0o755)
+    # The job gets an environment whose pip installs nothing, and so it runs this checkout's programs.
+    create_environment = '#!/bin/sh\nmkdir -p "$5/bin" && ln -sf /bin/true "$5/bin/pip"\n'
+    (directory / "python/python3").write_text(create_environment)
+    (directory / "python/python3").chmod(0o755)
     path = os.pathsep.join([str(directory / "python"), str(Path(sys.executable).parent), os.environ["PATH"]])
     environment = {**os.environ, "PATH": path, "HOME": str(directory), "ACT_DISABLE_VERSION_CHECK": "1"}
     return subprocess.run(command, cwd=root, env=environment, input="", capture_output=True, text=True)

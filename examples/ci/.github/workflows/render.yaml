@@ -27,7 +27,11 @@ jobs:
     - uses: actions/setup-python@a309ff8b426b58ec0e2a45f0f869d46889d02405 # v6.2.0
       with:
         python-version: "3.12"
-    - run: pip install "git+https://github.com/OWNER/kagent-gitops@COMMIT"
+    - name: Install into this job's own directory, because pip would keep an earlier commit
+      run: |
+        python3 -I -m venv --clear "$RUNNER_TEMP/kagent"
+        "$RUNNER_TEMP/kagent/bin/pip" install "git+https://github.com/OWNER/kagent-gitops@COMMIT"
+        echo "$RUNNER_TEMP/kagent/bin" >> "$GITHUB_PATH"
     - run: kagent-render render
     - env:
         GH_TOKEN: ${{ secrets.RENDER_TOKEN }}
@@ -48,7 +52,11 @@ jobs:
     - uses: actions/setup-python@a309ff8b426b58ec0e2a45f0f869d46889d02405 # v6.2.0
       with:
         python-version: "3.12"
-    - run: pip install "git+https://github.com/OWNER/kagent-gitops@COMMIT"
+    - name: Install into this job's own directory, because pip would keep an earlier commit
+      run: |
+        python3 -I -m venv --clear "$RUNNER_TEMP/kagent"
+        "$RUNNER_TEMP/kagent/bin/pip" install "git+https://github.com/OWNER/kagent-gitops@COMMIT"
+        echo "$RUNNER_TEMP/kagent/bin" >> "$GITHUB_PATH"
     - env:
         REVERT: ${{ inputs.revert }}
         BRANCH: ${{ inputs.branch }}

@@ -12,7 +12,11 @@ jobs:
     steps:
     - uses: actions/checkout@de0fac2e4500dabe0009e67214ff5f5447ce83dd # v6.0.2
       with: {persist-credentials: false}
-    - run: pipx install "kagent-gitops[local] @ git+https://github.com/OWNER/kagent-gitops@COMMIT"
+    - name: Install into this job's own directory, because pip would keep an earlier commit
+      run: |
+        python3 -I -m venv --clear "$RUNNER_TEMP/kagent"
+        "$RUNNER_TEMP/kagent/bin/pip" install "kagent-gitops[local] @ git+https://github.com/OWNER/kagent-gitops@COMMIT"
+        echo "$RUNNER_TEMP/kagent/bin" >> "$GITHUB_PATH"
     - run: |
         for pin in .kagent/tools/*/*.yaml; do
           server=${pin#.kagent/tools/}
