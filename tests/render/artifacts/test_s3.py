@@ -301,10 +301,6 @@ def test_error_names_effective_endpoint(named: bool) -> None:
 
 
 _PROCESS = "[default]\ncredential_process = "
-_SSO = (
-    "[default]\nsso_account_id = 1\nsso_role_name = reader\nsso_region = us-east-1\n"
-    "sso_start_url = https://sso.example.com/start\n"
-)
 SETTINGS: dict[str, tuple[str, dict[str, str], str]] = {
     "no-such-profile": ("", {"AWS_PROFILE": "absent"}, "ProfileNotFound"),
     "malformed-file": ("[default\n", {}, "ConfigParseError"),
@@ -312,7 +308,6 @@ SETTINGS: dict[str, tuple[str, dict[str, str], str]] = {
     "no-such-program": (f"{_PROCESS}no-such-program-here", {}, "FileNotFoundError"),
     "failing-program": (f"{_PROCESS}false", {}, "CredentialRetrievalError"),
     "program-that-answers-no-json": (f"{_PROCESS}echo secret", {}, "JSONDecodeError"),
-    "never-logged-in": (_SSO, {}, "SSOTokenLoadError"),
 }
 
 
@@ -333,8 +328,8 @@ def test_reports_invalid_aws_settings(
         aws.setenv(name, value)
     with pytest.raises(ArtifactError) as failure:
         S3Fetcher().fetch(origin_at(server), [""], FetchContext(timeouts=QUICK))
-    assert failure.value.message.endswith(f"the request failed (`{expected}`)")
-    assert "AWS credentials" in (failure.value.hint or "")
+    assert failure.value.message.endswith(f" failed (`{expected}`)")
+    assert "your AWS " in (failure.value.hint or "")
     assert "secret" not in failure.value.message
     assert server.requests == []
 

@@ -1,4 +1,4 @@
-"""Send the requests that botocore has signed, through its documented event `before-send`.
+"""Send botocore's requests to S3, STS and SSO, through its documented event `before-send`.
 
 botocore's own HTTP session cannot do two things that a download from any endpoint needs. It takes CAs only as
 one file, which cannot express `SSL_CERT_DIR` or several bundles. And it reads the body of an error without a
@@ -15,16 +15,54 @@ from urllib.parse import urlsplit
 import urllib3
 from botocore import exceptions
 from botocore.awsrequest import AWSPreparedRequest, AWSResponse
+from botocore.config import Config
 from botocore.httpsession import ProxyConfiguration
 from botocore.utils import get_environ_proxies
 
+from kagent_common.tls import create_tls_context, expand_ca_path, find_certificate_error
+from kagent_render.artifacts.certificates import BundleError, load_download_context
 from kagent_render.common.net.limits import Timeouts
 
+CERTIFICATE_HINT: Final = "set `SSL_CERT_FILE` or `AWS_CA_BUNDLE` to the server's CA certificate"
+
+_ATTEMPTS: Final = 3
 _MAX_ERROR_BYTES: Final = 1 << 16
 _MAX_IDLE_CONNECTIONS: Final = 10
 
 
-class S3Transport:
+def load_tls_context(endpoint: str, aws_bundle: str | None) -> ssl.SSLContext:
+    """Return a context with the CAs of other downloads.
+
+    If the user has chosen CAs for AWS, as with `AWS_CA_BUNDLE`, only those are trusted, as in AWS's tools.
+
+    Raises:
+        BundleError: A setting names CAs that cannot be loaded.
+    """
+    aws_bundle = expand_ca_path(aws_bundle or "")
+    if not aws_bundle or endpoint.startswith("http:"):
+        return load_download_context()
+    try:
+        return create_tls_context(aws_bundle)
+    except OSError:
+        raise BundleError(
+            "cannot load CA certificates from `AWS_CA_BUNDLE`, or from the AWS profile's `ca_bundle`",
+            "set it to a PEM file, or unset it",
+        ) from None
+
+
+def configure_retries(timeouts: Timeouts) -> Config:
+    """Return the settings with which a client retries a request."""
+    attempts = _ATTEMPTS if timeouts.retry_window else 1
+    return Config(retries={"mode": "standard", "total_max_attempts": attempts})
+
+
+def is_certificate_error(error: Exception) -> bool:
+    """Return whether a request failed because we do not trust the server's certificate."""
+    cause = getattr(error, "kwargs", {}).get("error")
+    return bool(find_certificate_error(cause))
+
+
+class AwsTransport:
     """The connections to one endpoint, through the proxy that the environment names for it, if any."""
 
     def __init__(self, endpoint: str, timeouts: Timeouts, context: ssl.SSLContext) -> None:
@@ -45,7 +83,7 @@ class S3Transport:
             self._pools = urllib3.PoolManager(**options)
 
     def send(self, request: AWSPreparedRequest, **_: object) -> AWSResponse:
-        """Send a request without a body. An object is left unread, and the text of an error is truncated.
+        """Send a request. The body of a success is left unread, and the text of an error is truncated.
 
         Raises:
             BotoCoreError: There was no complete response. botocore decides by the type whether to retry.
@@ -63,10 +101,12 @@ class S3Transport:
         # A proxy forwards plain HTTP, and so needs the whole URL. For HTTPS, it only opens a tunnel.
         is_forwarded = self._proxy and url.scheme == "http"
         target = request.url if is_forwarded else url._replace(scheme="", netloc="").geturl()
+        body: Any = request.body  # urllib3 takes a bytearray too, although its types do not say so.
         # The manager's own `urlopen` would drop `./` from an object's key, which the signature covers.
         return self._pools.connection_from_url(request.url).urlopen(
             request.method,
             target,
+            body=body,
             headers=dict(request.headers.items()),
             retries=False,
             redirect=False,
