@@ -18,6 +18,8 @@ from kagent_apply.revisions.reader import CommitReader
 from kagent_apply.revisions.repository import LocalRepository
 from kagent_apply.revisions.verified import VerifiedRevision
 from kagent_render import Project
+from kagent_render.packages.locations import format_skill_entry, suggest_skill_path
+from kagent_render.packages.package import survey_paths
 from kagent_render.upgrade.add_skill import choose_template
 from tests.git_repositories import ENVIRONMENT, git
 from tests.render.pipeline.in_tree_skills import SKILL, create_project
@@ -104,6 +106,39 @@ def test_unusable_path_is_an_error_at_its_line(root: Path, path: str) -> None:
     (error,) = run("render", "-o", "json", cwd=root).errors
     assert error["field"] == "spec.skills[0].source.path"
     assert git(root, "status", "--short", "team/rendered") == ""
+
+
+@pytest.mark.parametrize(
+    ("skills", "written", "expected"),
+    [
+        pytest.param(
+            ["team/skills/flood", "a/flood"], "skills/flood", "team/skills/flood", id="from-project"
+        ),
+        pytest.param(["skills/flood", "skills/fire"], "skills/flod", "skills/flood", id="by-name"),
+        pytest.param(["skills/fire", "skills/hail"], "fire", "skills/fire", id="by-directory"),
+        pytest.param(["skills/fire", "other/hail"], "skills", "skills/fire", id="only-one-below"),
+        pytest.param(["skills/fire"], "absent", "skills/fire", id="only-one"),
+        pytest.param(["skills/fire", "skills/hail"], "absent", "DIR", id="several"),
+    ],
+)
+def test_hint_names_the_only_skill_that_fits(
+    tmp_path: Path, skills: list[str], written: str, expected: str
+) -> None:
+    git(tmp_path, "init", "-q")
+    (tmp_path / "team").mkdir()
+    for directory in skills:
+        (tmp_path / directory).mkdir(parents=True)
+        (tmp_path / directory / "SKILL.md").write_text("---\ndescription: Claims.\n---\nAsk.\n")
+    shop = Shop(tmp_path / "team")
+    shop.inline["skills"] = [{"name": "flood", "source": {"path": written}}]
+    (error,) = shop.run("render", "--offline", "-o", "json").errors
+    assert error["hint"].endswith(f" to `{expected}`")
+    assert ("`NAME`" in error["hint"]) == (expected == "DIR")
+
+
+def test_hint_names_the_only_skill_of_a_download() -> None:
+    hint = suggest_skill_path(survey_paths(["README.md", "skills/flood/SKILL.md"]), "claims")
+    assert hint == format_skill_entry("flood", "skills/flood")
 
 
 def test_runtime_that_clones_needs_a_real_commit(root: Path) -> None:
