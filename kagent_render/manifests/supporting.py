@@ -11,7 +11,7 @@ from collections.abc import Callable, Collection
 from contextlib import suppress
 from typing import Any, Final
 
-from kagent_render.common.diagnostics.model import Diagnostic, ObjectRef
+from kagent_render.common.diagnostics.model import Diagnostic, FieldPath, ObjectRef
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.formats.document import Document, as_list, as_mapping
 from kagent_render.common.fs.contents import describe_ciphertext
@@ -35,6 +35,20 @@ def _decode_config_map(document: Document) -> ConfigMap | list[Diagnostic]:
         errors += check_strings(document, (key,), "a ConfigMap's values must be strings")
     data, binary = as_mapping(document.value.get("data")), as_mapping(document.value.get("binaryData"))
     return errors or ConfigMap(document.ref, {"data": data}, document, data=data, binary=frozenset(binary))
+
+
+def report_binary_key(referrer: Document, field: FieldPath, config_map: str, key: str) -> Diagnostic:
+    """Build the error for a `field` that reads text from a key under a ConfigMap's `binaryData`.
+
+    kustomize puts a file there if it is not UTF-8. If an overlay merges such a file, the base's text stays
+    under `data`, so readers must look for this before they look there.
+    """
+    return referrer.diagnostic(
+        Reason.CONFIG_MAP_KEY_NOT_FOUND,
+        field,
+        f"key `{key}` of ConfigMap `{config_map}` is under `binaryData`, which kagent does not read",
+        hint=f"save the file for `{key}` as UTF-8; if there is no such file, move the text to `data`",
+    )
 
 
 def _check_embedded_files(config_map: Document) -> list[Diagnostic]:

@@ -237,10 +237,7 @@ def test_missing_key_position_and_hints() -> None:
     assert str(diagnostic.object) == "AgentTemplate/helper"
     assert str(diagnostic.source) == "agent.yaml:7:3"
     assert single_error(agent(ConfigMapKeyRef("alone", "zzz"))).hint == "add `zzz` to ConfigMap `alone`"
-    assert (
-        single_error(agent(ConfigMapKeyRef("prompts", "logo"))).hint
-        == "move `logo` from `binaryData` to `data`"
-    )
+    assert "as UTF-8" in str(single_error(agent(ConfigMapKeyRef("prompts", "logo"))).hint)
 
 
 def test_plain_prompt_does_not_read_sources() -> None:

@@ -19,13 +19,14 @@ from dataclasses import replace
 
 from kagent_render.common.diagnostics.model import Diagnostic
 from kagent_render.common.diagnostics.reasons import Reason
-from kagent_render.common.formats.document import Document
+from kagent_render.common.formats.document import Document, as_mapping
 from kagent_render.common.formats.fields import get_field, get_list
 from kagent_render.common.gotemplate.errors import TemplateError, TemplateSyntaxError
 from kagent_render.compiler.controller.v0.checks import warn
 from kagent_render.compiler.controller.v0.model import Use
 from kagent_render.manifests import v0
 from kagent_render.manifests.prompt_hints import check_prompt_key
+from kagent_render.manifests.supporting import report_binary_key
 
 
 def compose_prompt(agent: Document, uses: list[Use], diagnostics: list[Diagnostic]) -> tuple[str, list[Use]]:
@@ -75,6 +76,17 @@ def check_prompt_sources(uses: list[Use]) -> Iterator[Diagnostic]:
         if use.nearest and ("systemMessageFrom" in use.field or "dataSources" in use.field):
             for key in use.data(use.nearest):
                 yield from check_prompt_key(use.nearest, key)
+            yield from _check_binary_keys(use)
+
+
+def _check_binary_keys(use: Use) -> Iterator[Diagnostic]:
+    """Report the keys that a prompt reads, and that any definition of its ConfigMap has as binary data."""
+    binary: set[str] = set()
+    for config_map in use.definitions:
+        binary.update(as_mapping(config_map.value.get("binaryData")))
+    # The keys are unknown if the template is invalid, which has its own diagnostic.
+    for key in sorted(binary.intersection(use.keys or ())):
+        yield report_binary_key(use.referrer, use.field, use.name, key)
 
 
 def _read_raw_prompt(agent: Document, uses: list[Use]) -> str:
