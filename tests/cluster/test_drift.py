@@ -308,6 +308,29 @@ def test_unused_server_is_compared_with_its_label_and_without_showing_a_key(shop
     assert "hunter2" not in result.out + result.err
 
 
+def test_config_map_that_only_an_unused_server_reads_is_named(shop: DeployedShop) -> None:
+    shop.add("ConfigMap", "headers", team="shop")
+    header = {"name": "X-Team", "valueFrom": {"type": "ConfigMap", "name": "headers", "key": "team"}}
+    shop.add("RemoteMCPServer", "spare", description="d", url=SPARE_URL, headersFrom=[header])
+    shop.deploy()
+    (line,) = shop.audit("-o", "json").json["uncovered"]
+    assert shop.rename(line).startswith("ConfigMap shop/headers,")
+
+
+def test_role_of_an_earlier_release_fails_and_says_what_to_apply(shop: DeployedShop) -> None:
+    shop.deploy()
+    index = KAGENT_RESOURCES.index("sandboxtemplates")
+    patch = json.dumps([{"op": "remove", "path": f"/rules/0/resources/{index}"}])
+    namespace = f"--namespace={shop.namespace}"
+    shop.kagent.succeed(
+        "patch", "role", "kagent-render-manifest-reader", namespace, "--type=json", "-p", patch
+    )
+    reader = "--as=system:serviceaccount:audit:reader"
+    shop.kagent.await_output("no", "auth", "can-i", "list", "sandboxtemplates", namespace, reader)
+    result = shop.audit()
+    assert (result.status, "kustomize/kagent-reader" in result.err) == (1, True)
+
+
 def test_object_that_only_the_cluster_has_is_a_risk_or_is_named(shop: DeployedShop) -> None:
     shop.deploy()
     add_unused_objects(shop)

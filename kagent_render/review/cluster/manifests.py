@@ -19,6 +19,7 @@ from kagent_render.common.diagnostics.model import Diagnostic, PairRef
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.formats.document import Document
 from kagent_render.compiler.prepare import PairOutcome
+from kagent_render.manifests.decoding import decode_document
 from kagent_render.manifests.external import is_external
 from kagent_render.manifests.hub import KAGENT_V1_GROUP, ObjectKey
 from kagent_render.manifests.kagent_chart import is_active_chart_object
@@ -124,8 +125,21 @@ def _compare_other_objects(
             continue
         elif key not in cluster.objects:
             drift.add_difference([], ChangeKind.REMOVED, manifest, MISSING)
-        elif block := compare_unlocked(manifest, cluster.objects[key], project.opened):
-            drift.blocks.append(block)
+        else:
+            if block := compare_unlocked(manifest, cluster.objects[key], project.opened):
+                drift.blocks.append(block)
+            _name_config_maps(manifest, drift)
+
+
+def _name_config_maps(unused: Document, drift: Drift) -> None:
+    """Name the ConfigMaps that the controller reads for an object in no lock, as for a server's headers."""
+    resource = decode_document(unused, for_controller=True).resource
+    if resource is None or not acts_by_itself(unused):
+        return
+    for reference in resource.references():
+        if reference.target.kind == "ConfigMap":
+            reader = f"{unused.ref.kind} {unused.ref.name}"
+            drift.not_compared.add(_describe(reference.target, f"as far as the unused {reader} reads it"))
 
 
 def _report_unread_namespaces(git: Compilation, cluster: KagentObjects, drift: Drift) -> None:
