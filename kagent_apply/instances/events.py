@@ -97,7 +97,7 @@ class RevisionBinding:
     previous_revision: str | None
 
 
-OnBinding = Callable[[RevisionBinding], None]
+OnBinding = Callable[[RevisionBinding], object]
 """Records a binding for the audit log. It must not raise."""
 
 OnEvent = Callable[[OperationEvent], None]

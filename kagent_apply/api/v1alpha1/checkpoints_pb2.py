@@ -27,7 +27,7 @@ from kagent_apply.api.v1alpha1 import agent_instances_pb2 as kagent_dot_api_dot_
 from kagent_apply.api.v1alpha1 import common_pb2 as kagent_dot_api_dot_v1alpha1_dot_common__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n%kagent/api/v1alpha1/checkpoints.proto\x12\x13kagent.api.v1alpha1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a)kagent/api/v1alpha1/agent_instances.proto\x1a kagent/api/v1alpha1/common.proto\"\xda\x03\n\nCheckpoint\x12\n\n\x02id\x18\x01 \x01(\t\x12\x11\n\tnamespace\x18\x02 \x01(\t\x12\x19\n\x11\x61gent_instance_id\x18\x03 \x01(\t\x12\x14\n\x0chead_task_id\x18\x04 \x01(\t\x12\x18\n\x10history_sequence\x18\x05 \x01(\x04\x12\x33\n\x05state\x18\x06 \x01(\x0e\x32$.kagent.api.v1alpha1.CheckpointState\x12.\n\ncreated_at\x18\x07 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12-\n\x07\x66\x61ilure\x18\x08 \x01(\x0b\x32\x1c.kagent.api.v1alpha1.Failure\x12\x10\n\x07\x63reator\x18\xe8\x07 \x01(\t\x12\x38\n\x07harness\x18\xe9\x07 \x01(\x0b\x32&.kagent.api.v1alpha1.ResourceReference\x12?\n\x0e\x61gent_template\x18\xea\x07 \x01(\x0b\x32&.kagent.api.v1alpha1.ResourceReference\x12\x1a\n\x11prepared_revision\x18\xeb\x07 \x01(\t\x12\x12\n\twithdrawn\x18\xec\x07 \x01(\x08\x12\x11\n\x08\x65nd_user\x18\xed\x07 \x01(\t\"[\n\x17\x43reateCheckpointRequest\x12\x11\n\tnamespace\x18\x01 \x01(\t\x12\x19\n\x11\x61gent_instance_id\x18\x02 \x01(\t\x12\x12\n\nrequest_id\x18\x03 \x01(\t\"O\n\x18\x43reateCheckpointResponse\x12\x33\n\ncheckpoint\x18\x01 \x01(\x0b\x32\x1f.kagent.api.v1alpha1.Checkpoint\"@\n\x14GetCheckpointRequest\x12\x11\n\tnamespace\x18\x01 \x01(\t\x12\x15\n\rcheckpoint_id\x18\x02 \x01(\t\"L\n\x15GetCheckpointResponse\x12\x33\n\ncheckpoint\x18\x01 \x01(\x0b\x32\x1f.kagent.api.v1alpha1.Checkpoint\"\x8d\x01\n\x16ListCheckpointsRequest\x12\x11\n\tnamespace\x18\x01 \x01(\t\x12\x19\n\x11\x61gent_instance_id\x18\x02 \x01(\t\x12.\n\x04page\x18\x03 \x01(\x0b\x32 .kagent.api.v1alpha1.PageRequest\x12\x15\n\x0c\x61ll_creators\x18\xe8\x07 \x01(\x08\"\x80\x01\n\x17ListCheckpointsResponse\x12\x34\n\x0b\x63heckpoints\x18\x01 \x03(\x0b\x32\x1f.kagent.api.v1alpha1.Checkpoint\x12/\n\x04page\x18\x02 \x01(\x0b\x32!.kagent.api.v1alpha1.PageResponse\"C\n\x17\x44\x65leteCheckpointRequest\x12\x11\n\tnamespace\x18\x01 \x01(\t\x12\x15\n\rcheckpoint_id\x18\x02 \x01(\t\"\x1a\n\x18\x44\x65leteCheckpointResponse\"X\n\x18\x46orkAgentInstanceRequest\x12\x11\n\tnamespace\x18\x01 \x01(\t\x12\x15\n\rcheckpoint_id\x18\x02 \x01(\t\x12\x12\n\nrequest_id\x18\x03 \x01(\t\"W\n\x19\x46orkAgentInstanceResponse\x12:\n\x0e\x61gent_instance\x18\x01 \x01(\x0b\x32\".kagent.api.v1alpha1.AgentInstance*\xaa\x01\n\x0f\x43heckpointState\x12 \n\x1c\x43HECKPOINT_STATE_UNSPECIFIED\x10\x00\x12\x1d\n\x19\x43HECKPOINT_STATE_CREATING\x10\x01\x12\x1a\n\x16\x43HECKPOINT_STATE_READY\x10\x02\x12\x1b\n\x17\x43HECKPOINT_STATE_FAILED\x10\x03\x12\x1d\n\x19\x43HECKPOINT_STATE_DELETING\x10\x04\x32\xbf\x04\n\x11\x43heckpointService\x12o\n\x10\x43reateCheckpoint\x12,.kagent.api.v1alpha1.CreateCheckpointRequest\x1a-.kagent.api.v1alpha1.CreateCheckpointResponse\x12\x66\n\rGetCheckpoint\x12).kagent.api.v1alpha1.GetCheckpointRequest\x1a*.kagent.api.v1alpha1.GetCheckpointResponse\x12l\n\x0fListCheckpoints\x12+.kagent.api.v1alpha1.ListCheckpointsRequest\x1a,.kagent.api.v1alpha1.ListCheckpointsResponse\x12o\n\x10\x44\x65leteCheckpoint\x12,.kagent.api.v1alpha1.DeleteCheckpointRequest\x1a-.kagent.api.v1alpha1.DeleteCheckpointResponse\x12r\n\x11\x46orkAgentInstance\x12-.kagent.api.v1alpha1.ForkAgentInstanceRequest\x1a..kagent.api.v1alpha1.ForkAgentInstanceResponseB&Z$kagentapply/api/v1alpha1;apiv1alpha1b\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n%kagent/api/v1alpha1/checkpoints.proto\x12\x13kagent.api.v1alpha1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a)kagent/api/v1alpha1/agent_instances.proto\x1a kagent/api/v1alpha1/common.proto\"\xda\x03\n\nCheckpoint\x12\n\n\x02id\x18\x01 \x01(\t\x12\x11\n\tnamespace\x18\x02 \x01(\t\x12\x19\n\x11\x61gent_instance_id\x18\x03 \x01(\t\x12\x14\n\x0chead_task_id\x18\x04 \x01(\t\x12\x18\n\x10history_sequence\x18\x05 \x01(\x04\x12\x33\n\x05state\x18\x06 \x01(\x0e\x32$.kagent.api.v1alpha1.CheckpointState\x12.\n\ncreated_at\x18\x07 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12-\n\x07\x66\x61ilure\x18\x08 \x01(\x0b\x32\x1c.kagent.api.v1alpha1.Failure\x12\x10\n\x07\x63reator\x18\xe8\x07 \x01(\t\x12\x38\n\x07harness\x18\xe9\x07 \x01(\x0b\x32&.kagent.api.v1alpha1.ResourceReference\x12?\n\x0e\x61gent_template\x18\xea\x07 \x01(\x0b\x32&.kagent.api.v1alpha1.ResourceReference\x12\x1a\n\x11prepared_revision\x18\xeb\x07 \x01(\t\x12\x12\n\twithdrawn\x18\xec\x07 \x01(\x08\x12\x11\n\x08\x65nd_user\x18\xed\x07 \x01(\t\"[\n\x17\x43reateCheckpointRequest\x12\x11\n\tnamespace\x18\x01 \x01(\t\x12\x19\n\x11\x61gent_instance_id\x18\x02 \x01(\t\x12\x12\n\nrequest_id\x18\x03 \x01(\t\"O\n\x18\x43reateCheckpointResponse\x12\x33\n\ncheckpoint\x18\x01 \x01(\x0b\x32\x1f.kagent.api.v1alpha1.Checkpoint\"@\n\x14GetCheckpointRequest\x12\x11\n\tnamespace\x18\x01 \x01(\t\x12\x15\n\rcheckpoint_id\x18\x02 \x01(\t\"L\n\x15GetCheckpointResponse\x12\x33\n\ncheckpoint\x18\x01 \x01(\x0b\x32\x1f.kagent.api.v1alpha1.Checkpoint\"\xb6\x01\n\x16ListCheckpointsRequest\x12\x11\n\tnamespace\x18\x01 \x01(\t\x12\x19\n\x11\x61gent_instance_id\x18\x02 \x01(\t\x12.\n\x04page\x18\x03 \x01(\x0b\x32 .kagent.api.v1alpha1.PageRequest\x12\x15\n\x0c\x61ll_creators\x18\xe8\x07 \x01(\x08\x12\x0e\n\x05owner\x18\xe9\x07 \x01(\t\x12\x17\n\x0eowner_end_user\x18\xea\x07 \x01(\t\"\x80\x01\n\x17ListCheckpointsResponse\x12\x34\n\x0b\x63heckpoints\x18\x01 \x03(\x0b\x32\x1f.kagent.api.v1alpha1.Checkpoint\x12/\n\x04page\x18\x02 \x01(\x0b\x32!.kagent.api.v1alpha1.PageResponse\"C\n\x17\x44\x65leteCheckpointRequest\x12\x11\n\tnamespace\x18\x01 \x01(\t\x12\x15\n\rcheckpoint_id\x18\x02 \x01(\t\"\x1a\n\x18\x44\x65leteCheckpointResponse\"X\n\x18\x46orkAgentInstanceRequest\x12\x11\n\tnamespace\x18\x01 \x01(\t\x12\x15\n\rcheckpoint_id\x18\x02 \x01(\t\x12\x12\n\nrequest_id\x18\x03 \x01(\t\"W\n\x19\x46orkAgentInstanceResponse\x12:\n\x0e\x61gent_instance\x18\x01 \x01(\x0b\x32\".kagent.api.v1alpha1.AgentInstance*\xaa\x01\n\x0f\x43heckpointState\x12 \n\x1c\x43HECKPOINT_STATE_UNSPECIFIED\x10\x00\x12\x1d\n\x19\x43HECKPOINT_STATE_CREATING\x10\x01\x12\x1a\n\x16\x43HECKPOINT_STATE_READY\x10\x02\x12\x1b\n\x17\x43HECKPOINT_STATE_FAILED\x10\x03\x12\x1d\n\x19\x43HECKPOINT_STATE_DELETING\x10\x04\x32\xbf\x04\n\x11\x43heckpointService\x12o\n\x10\x43reateCheckpoint\x12,.kagent.api.v1alpha1.CreateCheckpointRequest\x1a-.kagent.api.v1alpha1.CreateCheckpointResponse\x12\x66\n\rGetCheckpoint\x12).kagent.api.v1alpha1.GetCheckpointRequest\x1a*.kagent.api.v1alpha1.GetCheckpointResponse\x12l\n\x0fListCheckpoints\x12+.kagent.api.v1alpha1.ListCheckpointsRequest\x1a,.kagent.api.v1alpha1.ListCheckpointsResponse\x12o\n\x10\x44\x65leteCheckpoint\x12,.kagent.api.v1alpha1.DeleteCheckpointRequest\x1a-.kagent.api.v1alpha1.DeleteCheckpointResponse\x12r\n\x11\x46orkAgentInstance\x12-.kagent.api.v1alpha1.ForkAgentInstanceRequest\x1a..kagent.api.v1alpha1.ForkAgentInstanceResponseB&Z$kagentapply/api/v1alpha1;apiv1alpha1b\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -35,8 +35,8 @@ _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'kagent.api.v1alpha1.checkpo
 if not _descriptor._USE_C_DESCRIPTORS:
   _globals['DESCRIPTOR']._loaded_options = None
   _globals['DESCRIPTOR']._serialized_options = b'Z$kagentapply/api/v1alpha1;apiv1alpha1'
-  _globals['_CHECKPOINTSTATE']._serialized_start=1519
-  _globals['_CHECKPOINTSTATE']._serialized_end=1689
+  _globals['_CHECKPOINTSTATE']._serialized_start=1560
+  _globals['_CHECKPOINTSTATE']._serialized_end=1730
   _globals['_CHECKPOINT']._serialized_start=173
   _globals['_CHECKPOINT']._serialized_end=647
   _globals['_CREATECHECKPOINTREQUEST']._serialized_start=649
@@ -48,17 +48,17 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_GETCHECKPOINTRESPONSE']._serialized_start=889
   _globals['_GETCHECKPOINTRESPONSE']._serialized_end=965
   _globals['_LISTCHECKPOINTSREQUEST']._serialized_start=968
-  _globals['_LISTCHECKPOINTSREQUEST']._serialized_end=1109
-  _globals['_LISTCHECKPOINTSRESPONSE']._serialized_start=1112
-  _globals['_LISTCHECKPOINTSRESPONSE']._serialized_end=1240
-  _globals['_DELETECHECKPOINTREQUEST']._serialized_start=1242
-  _globals['_DELETECHECKPOINTREQUEST']._serialized_end=1309
-  _globals['_DELETECHECKPOINTRESPONSE']._serialized_start=1311
-  _globals['_DELETECHECKPOINTRESPONSE']._serialized_end=1337
-  _globals['_FORKAGENTINSTANCEREQUEST']._serialized_start=1339
-  _globals['_FORKAGENTINSTANCEREQUEST']._serialized_end=1427
-  _globals['_FORKAGENTINSTANCERESPONSE']._serialized_start=1429
-  _globals['_FORKAGENTINSTANCERESPONSE']._serialized_end=1516
-  _globals['_CHECKPOINTSERVICE']._serialized_start=1692
-  _globals['_CHECKPOINTSERVICE']._serialized_end=2267
+  _globals['_LISTCHECKPOINTSREQUEST']._serialized_end=1150
+  _globals['_LISTCHECKPOINTSRESPONSE']._serialized_start=1153
+  _globals['_LISTCHECKPOINTSRESPONSE']._serialized_end=1281
+  _globals['_DELETECHECKPOINTREQUEST']._serialized_start=1283
+  _globals['_DELETECHECKPOINTREQUEST']._serialized_end=1350
+  _globals['_DELETECHECKPOINTRESPONSE']._serialized_start=1352
+  _globals['_DELETECHECKPOINTRESPONSE']._serialized_end=1378
+  _globals['_FORKAGENTINSTANCEREQUEST']._serialized_start=1380
+  _globals['_FORKAGENTINSTANCEREQUEST']._serialized_end=1468
+  _globals['_FORKAGENTINSTANCERESPONSE']._serialized_start=1470
+  _globals['_FORKAGENTINSTANCERESPONSE']._serialized_end=1557
+  _globals['_CHECKPOINTSERVICE']._serialized_start=1733
+  _globals['_CHECKPOINTSERVICE']._serialized_end=2308
 # @@protoc_insertion_point(module_scope)

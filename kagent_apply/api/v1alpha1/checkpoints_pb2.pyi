@@ -88,16 +88,20 @@ class GetCheckpointResponse(_message.Message):
     def __init__(self, checkpoint: _Optional[_Union[Checkpoint, _Mapping]] = ...) -> None: ...
 
 class ListCheckpointsRequest(_message.Message):
-    __slots__ = ("namespace", "agent_instance_id", "page", "all_creators")
+    __slots__ = ("namespace", "agent_instance_id", "page", "all_creators", "owner", "owner_end_user")
     NAMESPACE_FIELD_NUMBER: _ClassVar[int]
     AGENT_INSTANCE_ID_FIELD_NUMBER: _ClassVar[int]
     PAGE_FIELD_NUMBER: _ClassVar[int]
     ALL_CREATORS_FIELD_NUMBER: _ClassVar[int]
+    OWNER_FIELD_NUMBER: _ClassVar[int]
+    OWNER_END_USER_FIELD_NUMBER: _ClassVar[int]
     namespace: str
     agent_instance_id: str
     page: _common_pb2.PageRequest
     all_creators: bool
-    def __init__(self, namespace: _Optional[str] = ..., agent_instance_id: _Optional[str] = ..., page: _Optional[_Union[_common_pb2.PageRequest, _Mapping]] = ..., all_creators: _Optional[bool] = ...) -> None: ...
+    owner: str
+    owner_end_user: str
+    def __init__(self, namespace: _Optional[str] = ..., agent_instance_id: _Optional[str] = ..., page: _Optional[_Union[_common_pb2.PageRequest, _Mapping]] = ..., all_creators: _Optional[bool] = ..., owner: _Optional[str] = ..., owner_end_user: _Optional[str] = ...) -> None: ...
 
 class ListCheckpointsResponse(_message.Message):
     __slots__ = ("checkpoints", "page")

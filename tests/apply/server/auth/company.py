@@ -66,7 +66,6 @@ class Company:
             echo=True,
             state=directory / "state",
             listen="127.0.0.1:0",
-            audit=directory / "audit",
             tokens=write_access_file(directory / "tokens", kind="TokenList", spec={"tokens": tokens}),
             policy=write_access_file(directory / "policy", kind="AccessPolicy", spec={"rules": []}),
             oidc_issuer=ISSUER,
@@ -74,10 +73,11 @@ class Company:
             oidc_jwks=replace_file(directory / "keys", key_set(jwk("ES256")).decode()),
             oidc_groups_claim="groups",
             oidc_prefix="oidc:",
-            **settings,
+            **{"audit": directory / "audit", **settings},
         )
         stack.enter_context(patch.object(EchoEngine, "run", self._run))
         self.server = stack.enter_context(serve(self.settings))
+        (directory / "audit").touch(0o600)
         self._audit = stack.enter_context((directory / "audit").open())
 
     async def _run(self, turn: Turn) -> None:

@@ -33,6 +33,7 @@ from tests.apply.server.auth.routes import Connection
 OWNER = "spiffe://example.com/ann"
 OTHER = "spiffe://example.com/bob"
 OPERATOR = "operator"
+READER = "reader"
 
 
 class Credential(NamedTuple):
@@ -62,8 +63,9 @@ def _use_tokens(directory: Path) -> Authentication:
         {"subjects": [OWNER, OTHER], "namespaces": ["*"], "verbs": ["*"]},
         {"subjects": [OPERATOR], "namespaces": [NAMESPACE], "verbs": ["*", "all-creators"]},
         {"subjects": [OTHER], "namespaces": ["other"], "verbs": ["all-creators"]},
+        {"subjects": [READER], "namespaces": [NAMESPACE], "verbs": ["*", "read-all"]},
     ]
-    subjects = [OWNER, OTHER, OPERATOR]
+    subjects = [OWNER, OTHER, OPERATOR, READER]
     for missing in Verb:
         subjects.append(f"without-{missing}")
         verbs = [verb for verb in Verb if verb is not missing]

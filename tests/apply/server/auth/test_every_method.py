@@ -15,6 +15,7 @@ from dataclasses import dataclass, replace
 from enum import Enum, auto
 from functools import cache
 from typing import Any, NamedTuple
+from unittest.mock import patch
 from uuid import uuid4
 
 import pytest
@@ -23,6 +24,7 @@ from google.protobuf.descriptor import MethodDescriptor
 from grpc_reflection.v1alpha.proto_reflection_descriptor_database import ProtoReflectionDescriptorDatabase
 
 from kagent_apply.server.a2a import A2A
+from kagent_apply.server.auth.audit import AuditLog
 from kagent_apply.server.auth.model import Verb
 from kagent_apply.server.auth.policy import WILDCARD_VERBS
 from kagent_runtime.engine import ApprovalRequiredError, EchoEngine, Turn
@@ -40,31 +42,40 @@ from tests.apply.server.auth.routes import (
     Target,
     list_routes,
 )
-from tests.apply.server.auth.servers import AUTHENTICATIONS, OPERATOR, OTHER, OWNER, Server
+from tests.apply.server.auth.servers import AUTHENTICATIONS, OPERATOR, OTHER, OWNER, READER, Server
 from tests.running import EXAMPLE
 
 
 class Who(NamedTuple):
     """Whom a method answers, as the outcome of a call that is aimed at something of the owner's.
 
-    A stranger has no credential, or a wrong one. The others have every verb, but only the operator has
-    `all-creators`. Whatever the outcome, nobody but the owner may learn what was said.
+    A stranger has no credential, or a wrong one. The others have the verb `*`, the operator also has
+    `all-creators`, and the reader `read-all`. Whatever the outcome, nobody but the owner may learn what was
+    said, except that the reader does where its outcome is `READ`.
     """
 
     stranger: str
     other_user: str
     operator: str
+    reader: str
     owner: str
 
 
-ANYONE = Who("OK", "OK", "OK", "OK")
-USERS = Who("UNAUTHENTICATED", "OK", "OK", "OK")
-OPERATORS = Who("UNAUTHENTICATED", "NOT_FOUND", "OK", "OK")
-ONLY_OPERATORS = Who("UNAUTHENTICATED", "NOT_ALLOWED", "OK", "NOT_ALLOWED")
-ONLY_OWNER = Who("UNAUTHENTICATED", "NOT_FOUND", "NOT_ALLOWED", "OK")
-NO_PUSH = Who("UNAUTHENTICATED", "PUSH_NOT_SUPPORTED", "PUSH_NOT_SUPPORTED", "PUSH_NOT_SUPPORTED")
-APPROVERS = Who("UNAUTHENTICATED", "NOT_ALLOWED", "NOT_ALLOWED", "NOT_ALLOWED")
-NOT_SERVED = Who("CALL_NOT_SERVED", "CALL_NOT_SERVED", "CALL_NOT_SERVED", "CALL_NOT_SERVED")
+READ = "OK, with the conversation"
+
+ANYONE = Who("OK", "OK", "OK", "OK", "OK")
+USERS = Who("UNAUTHENTICATED", "OK", "OK", "OK", "OK")
+OPERATORS = Who("UNAUTHENTICATED", "NOT_FOUND", "OK", "NOT_FOUND", "OK")
+STAFF = OPERATORS._replace(reader="OK")
+ONLY_OPERATORS = Who("UNAUTHENTICATED", "NOT_ALLOWED", "OK", "NOT_ALLOWED", "NOT_ALLOWED")
+ONLY_OWNER = Who("UNAUTHENTICATED", "NOT_FOUND", "NOT_ALLOWED", "NOT_FOUND", "OK")
+READERS = ONLY_OWNER._replace(reader=READ)
+# At an instance's address, a reader is told why an A2A method is refused.
+OWNERS_TALK = ONLY_OWNER._replace(reader="NOT_ALLOWED")
+OPERATORS_TALK = OPERATORS._replace(reader="NOT_ALLOWED")
+NO_PUSH = Who("UNAUTHENTICATED", *["PUSH_NOT_SUPPORTED"] * 4)
+APPROVERS = Who("UNAUTHENTICATED", *["NOT_ALLOWED"] * 4)
+NOT_SERVED = Who(*["CALL_NOT_SERVED"] * 5)
 
 
 class Needs(Enum):
@@ -105,7 +116,7 @@ class Rule:
 
 RULES = {
     "AgentInstanceService/CreateAgentInstance": Rule(Verb.CREATE, USERS, limited=Limited.ALWAYS),
-    "AgentInstanceService/GetAgentInstance": Rule(Verb.GET, OPERATORS),
+    "AgentInstanceService/GetAgentInstance": Rule(Verb.GET, STAFF),
     "AgentInstanceService/ListAgentInstances": Rule(Verb.LIST, USERS),
     "AgentInstanceService/SuspendAgentInstance": Rule(Verb.UPDATE, OPERATORS, Needs.NEW_INSTANCE),
     "AgentInstanceService/ResumeAgentInstance": Rule(Verb.UPDATE, OPERATORS, Needs.SUSPENDED_INSTANCE),
@@ -123,13 +134,15 @@ RULES = {
     # Neither `*` nor `all-creators` grants this verb. `test_approvers.py` tests those who have it.
     "ApprovalService/ListApprovals": Rule(Verb.APPROVE, APPROVERS),
     "ApprovalService/DecideApproval": Rule(Verb.APPROVE, APPROVERS),
-    "A2AService/SendMessage": Rule(Verb.UPDATE, ONLY_OWNER, limited=Limited.ALWAYS),
-    "A2AService/SendStreamingMessage": Rule(Verb.UPDATE, ONLY_OWNER, limited=Limited.ALWAYS),
-    "A2AService/GetTask": Rule(Verb.GET, ONLY_OWNER),
-    "A2AService/SubscribeToTask": Rule(Verb.GET, ONLY_OWNER),
-    "A2AService/ListTasks": Rule(Verb.GET, OPERATORS, at_agent=USERS),
-    "A2AService/CancelTask": Rule(Verb.UPDATE, OPERATORS, Needs.RUNNING_TASK, at_agent=ONLY_OWNER),
-    "A2AService/GetExtendedAgentCard": Rule(Verb.GET, ONLY_OWNER, at_agent=USERS, limited=Limited.AT_AGENT),
+    "A2AService/SendMessage": Rule(Verb.UPDATE, OWNERS_TALK, at_agent=ONLY_OWNER, limited=Limited.ALWAYS),
+    "A2AService/SendStreamingMessage": Rule(
+        Verb.UPDATE, OWNERS_TALK, at_agent=ONLY_OWNER, limited=Limited.ALWAYS
+    ),
+    "A2AService/GetTask": Rule(Verb.GET, READERS, at_agent=ONLY_OWNER),
+    "A2AService/SubscribeToTask": Rule(Verb.GET, OWNERS_TALK, at_agent=ONLY_OWNER),
+    "A2AService/ListTasks": Rule(Verb.GET, STAFF, at_agent=USERS),
+    "A2AService/CancelTask": Rule(Verb.UPDATE, OPERATORS_TALK, Needs.RUNNING_TASK, at_agent=ONLY_OWNER),
+    "A2AService/GetExtendedAgentCard": Rule(Verb.GET, OWNERS_TALK, at_agent=USERS, limited=Limited.AT_AGENT),
     "A2AService/CreateTaskPushNotificationConfig": Rule(None, NO_PUSH),
     "A2AService/GetTaskPushNotificationConfig": Rule(None, NO_PUSH),
     "A2AService/ListTaskPushNotificationConfigs": Rule(None, NO_PUSH),
@@ -218,8 +231,7 @@ def open_scene(tmp_path_factory: pytest.TempPathFactory) -> Iterator[OpenScene]:
         if turn.text == _ENDLESS_TEXT:
             await asyncio.Event().wait()
 
-    with pytest.MonkeyPatch.context() as patch, ExitStack() as stack:
-        patch.setattr(EchoEngine, "run", echo)
+    with patch.object(EchoEngine, "run", echo), ExitStack() as stack:
         yield cache(lambda name: Scene(Server(name, repository, tmp_path_factory.mktemp(name), stack)))
 
 
@@ -423,7 +435,7 @@ def test_operator_reaches_only_what_the_rule_allows_and_reads_no_conversation(
     rule, operator = RULES[name], scene.server.users[OPERATOR]
     for route in scene.list_grpc_routes(name):
         who = rule.choose_who(route)
-        if who != OPERATORS:
+        if who.operator != "OK" or who == USERS:
             assert scene.try_in_vain(operator, route, scene.shared).outcome == who.operator, route
             continue
         target = scene.prepare(rule.needs)
@@ -445,9 +457,33 @@ def test_operator_reaches_as_much_of_an_end_user_as_of_a_subject(end_users_scene
             reply = scene.server.users[OPERATOR].call(route, target, include_artifacts=True)
             assert reply.outcome == rule.choose_who(route).operator, route
             assert PRIVATE_TEXT not in reply.text, route
-            if rule.choose_who(route) == OPERATORS:
+            if reply.outcome == "OK" and rule.choose_who(route) != USERS:
                 record = scene.server.read_audit()[-1]
                 assert (record["owner"], record["ownerEndUser"]) == (OWNER, _END_USER), route
+
+
+@pytest.mark.parametrize("name", RULES)
+def test_reader_gets_content_from_one_method_and_only_with_its_audit_line(scene: Scene, name: str) -> None:
+    rule, reader = RULES[name], scene.server.users[READER]
+    for route in list_routes(scene.methods[name]):
+        who = rule.choose_who(route)
+        if who not in (READERS, STAFF):
+            assert scene.try_in_vain(reader, route, scene.shared).outcome == who.reader, route
+            continue
+        before = scene.server.read_state()
+        scene.server.read_audit()
+        reply = reader.call(route, scene.shared, include_artifacts=True)
+        assert (reply.outcome, PRIVATE_TEXT in reply.text) == ("OK", who.reader == READ), route
+        (record,) = scene.server.read_audit()
+        assert (record["subject"], record["owner"]) == (READER, OWNER), route
+        assert (record["verb"] == "read-all") == (who.reader == READ), route
+        assert scene.server.read_state() == before, route
+
+        # A log that cannot be written withholds the content, and nothing else.
+        with patch.object(AuditLog, "_append", return_value=False):
+            reply = reader.call(route, scene.shared, include_artifacts=True)
+        assert reply.outcome == ("AUDIT_REQUIRED" if who.reader == READ else "OK"), route
+        assert PRIVATE_TEXT not in reply.text, route
 
 
 def test_only_an_operator_of_the_namespace_stops_an_agent_or_undoes_that(scene: Scene) -> None:
