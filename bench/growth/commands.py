@@ -69,6 +69,8 @@ APPLY_COMMANDS = (
     "delete {instance}",
     "stop {namespace}/{agent}",
     "stop {namespace}/{agent} --undo",
+    "transcript --owner {owner} -o json",
+    "erase --owner {owner}",
 )
 """Each command runs once, in this order, and leaves its changes for the next."""
 TOOLS_COMMANDS = ("tools pin", "tools check")
@@ -210,6 +212,7 @@ def _time_service(directory: Path, count: int) -> Iterator[tuple[str, float]]:
         for _ in range(count):
             task = client.send(_NAMESPACE, instance, _MESSAGE).id
         checkpoint = client.create_checkpoint(_NAMESPACE, instance).id
+        owner = client.get(_NAMESPACE, instance).creator
         pid, url = server.process.pid, f"{read_http_url(server)}/agents/{_NAMESPACE}/{instance}"
         for request, status in HTTP_REQUESTS.items():
             method, path = request.format(task=task).split()
@@ -219,7 +222,7 @@ def _time_service(directory: Path, count: int) -> Iterator[tuple[str, float]]:
             yield request, (read_cpu_seconds(pid) - before) / _REQUESTS
         for command in APPLY_COMMANDS:
             words = command.format(
-                namespace=_NAMESPACE, agent=_TEMPLATE, instance=instance, checkpoint=checkpoint
+                namespace=_NAMESPACE, agent=_TEMPLATE, instance=instance, checkpoint=checkpoint, owner=owner
             ).split()
             before = read_cpu_seconds(pid)
             cost = run(CURRENT.kagent_apply, *words, f"--server={server.address}", *server.client_flags)

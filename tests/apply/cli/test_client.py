@@ -298,24 +298,6 @@ def test_json_is_ascii(fakes: Fakes) -> None:
     }
 
 
-def test_operator_of_one_namespace_sees_its_own_instances_in_the_others(fakes: Fakes) -> None:
-    elsewhere = replace(instance().agent, namespace="other")
-    stored = [
-        instance(1, creator="bob"),
-        instance(2, agent=elsewhere),
-        instance(3, creator="bob", agent=elsewhere),
-    ]
-    fakes.store.rows = {item.id: item for item in stored}
-    fakes.store.templates = {"other": [], "payments": []}
-    with patch.object(
-        fakes.policy,
-        "allows",
-        lambda _caller, verb, namespace, _agent=None: (verb, namespace) != ("all-creators", "other"),
-    ):
-        listed = call("list", "-A", "--all-creators", "-o", "json").out
-    assert [item.id in listed for item in stored] == [True, True, False]
-
-
 def test_transcript_does_not_hide_a_refusal_behind_a_local_conversation(fakes: Fakes, tmp_path: Path) -> None:
     fakes.policy.forbidden = {"get", "list"}
     (tmp_path / "token").write_text("valid")

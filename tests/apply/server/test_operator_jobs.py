@@ -3,16 +3,12 @@
 from __future__ import annotations
 
 import json
-import os
 import sqlite3
-import subprocess
-import sys
 from collections.abc import Callable
 from contextlib import closing
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from functools import partial
-from pathlib import Path
 
 import pytest
 from a2a.types.a2a_pb2 import TASK_STATE_CANCELED, TASK_STATE_INPUT_REQUIRED
@@ -20,12 +16,11 @@ from a2a.types.a2a_pb2 import TASK_STATE_CANCELED, TASK_STATE_INPUT_REQUIRED
 from kagent_apply import Client, RequestError
 from kagent_apply.store.sql import open_store
 from tests.apply.agents.harness import commit_agents
+from tests.apply.cli.calling import call
 from tests.apply.cli.service import POLICY
 from tests.apply.e2e.conftest import token, tokens_file
 from tests.apply.revisions.harness import NAMESPACE
 from tests.apply.server.pool import Pool
-from tests.docs.markdown import code_blocks, read_page, sections
-from tests.support import find_program
 
 pytestmark = pytest.mark.process
 
@@ -36,19 +31,6 @@ class Team:
     operator: Client
     ann: Client
     bob: Client
-
-    def run_recipe(self, title: str, **variables: str) -> None:
-        find_program("jq")
-        (block,) = code_blocks(sections(read_page("docs/guides/operating.md"), 2)[title], "sh")
-        variables |= {
-            "PATH": f"{Path(sys.executable).parent}:{os.environ['PATH']}",
-            "KAGENT_APPLY_SERVER": self.pool.replicas[0].server.address,
-            "KAGENT_APPLY_TOKEN_FILE": str(self.pool.directory / "token0"),
-            "KAGENT_APPLY_NAMESPACE": NAMESPACE,
-        }
-        subprocess.run(
-            ["sh", "-euc", block.text], env=os.environ | variables, stdout=subprocess.DEVNULL, check=True
-        )
 
 
 @pytest.fixture
@@ -111,11 +93,15 @@ def test_operator_ends_things_without_reading_or_approving(team: Team) -> None:
         assert not store.find_idle(tasks[0].status.timestamp.ToDatetime(UTC))
 
 
-def test_recipe_erases_one_caller(team: Team) -> None:
+def test_erasure_leaves_nothing_of_one_caller_in_substrate_or_the_database(team: Team) -> None:
     _, checkpoint, _ = _converse(team.ann, "gooseberry")
     team.ann.fork(NAMESPACE, checkpoint)
     _converse(team.bob, "rhubarb")
-    team.run_recipe("Erase one caller's conversations", CALLER="caller-1", END_USER="")
+    connection = [
+        f"--server={team.pool.replicas[0].server.address}",
+        f"--token-file={team.pool.directory}/token0",
+    ]
+    assert call("erase", "--owner", "caller-1", "-n", NAMESPACE, *connection).status == 0
     assert (len(team.pool.control.actors), len(team.pool.control.tags)) == (1, 1)
     team.pool.stop_replicas()
     with closing(sqlite3.connect(team.pool.directory / "store")) as database:

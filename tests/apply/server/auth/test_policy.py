@@ -141,7 +141,7 @@ def test_default_policy_accepts_no_end_user() -> None:
 
 @pytest.mark.parametrize("verb", list(Verb))
 def test_default_policy_denies_only_the_verbs_for_the_instances_of_others(verb: Verb) -> None:
-    is_for_others = verb in (Verb.ALL_CREATORS, Verb.APPROVE)
+    is_for_others = verb in (Verb.ALL_CREATORS, Verb.APPROVE, Verb.READ_ALL)
     assert default_policy().allows(Caller("anybody"), verb, "anywhere") is not is_for_others
 
 
@@ -319,5 +319,5 @@ def test_unlisted_verb_is_denied(rules: list[PolicyRule], caller: Caller, verb: 
     assert not AccessPolicy(()).allows(caller, verb, namespace)
 
 
-def test_wildcard_excludes_all_creators_and_approve() -> None:
-    assert set(Verb) - WILDCARD_VERBS == {Verb.ALL_CREATORS, Verb.APPROVE}
+def test_wildcard_excludes_the_verbs_for_the_instances_of_others() -> None:
+    assert set(Verb) - WILDCARD_VERBS == {Verb.ALL_CREATORS, Verb.APPROVE, Verb.READ_ALL}
