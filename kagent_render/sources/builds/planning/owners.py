@@ -62,7 +62,7 @@ class Owners:
     def _judge_build(self, build: Candidate) -> bool:
         checkout = self._scope.checkout
         if build.deployer:
-            # If its directory has a kustomization, that is the owner. A refused deployer has no plan.
+            # If it builds a kustomization, that is the owner. A refused deployer has no plan.
             if not build.plan.path or checkout.exists(build.plan.path):
                 return False
             # Every repository has a `.`, so one that selects nothing there probably reads another.
