@@ -11,14 +11,15 @@ start reading. It takes three steps, each of which has a package that uses only 
 3. `checks` looks for signs that the builds have missed something, such as a base that no longer exists.
 
 Any step can find a problem, and `problems.py` gives it its severity. `proposal.py` writes the lines that a
-project needs in `spec.entrypoints`.
+project needs in `spec.entrypoints`, and `naming.py` says which names a left-out object may have had.
 
 The package has one word for each state of a file:
 
 - An *input* is a file that a build reads.
 - A *claimed* file belongs to a build, and so is not also read as a plain manifest.
 - An *owned* file lies in the directory of a build, and so counts only if an entry point includes it.
-- A *left-out* file has kagent objects and is claimed or owned, but no entry point includes it.
+- A *stray* file has an agent or a plugin, and lies beside the listed builds but in no listed `directory`.
+- A *left-out* file has kagent objects and is claimed, owned or stray, but no entry point includes it.
 - An *excluded* file is left out of every build on purpose, as the rendered output is.
 - A *skipped* kustomization cannot be built and has no agents, so we go on without it.
 - An *omitted* path, such as a symbolic link, is one that a directory listing does not count as a file.

@@ -7,12 +7,14 @@ finds, and the project states which of them are deployed.
 from __future__ import annotations
 
 import json
+import posixpath
 from collections.abc import Iterable, Sequence
 
 from kagent_render.common.diagnostics.model import Diagnostic
 from kagent_render.common.diagnostics.printable import printable
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.formats.fields import get_field
+from kagent_render.common.fs.paths import parent_paths
 from kagent_render.manifests.config import config_path
 from kagent_render.manifests.globs import format_exclusion
 from kagent_render.sources.builds.planning.graph import Candidate
@@ -24,6 +26,17 @@ def format_entry(scope: ProjectScope, build: Candidate) -> str:
     # Without a namespace, the new entry would be the only one that may define another team's objects.
     confinement = ", namespace: NAMESPACE" if scope.has_teams else ""
     return f"{{{build.kind}: {_quote(scope.graph.entry_path(build))}{confinement}}}"
+
+
+def format_directory(scope: ProjectScope, directory: str) -> str:
+    """Return the item of `spec.entrypoints` for some plain manifests, such as `{directory: "agents"}`."""
+    return f"{{directory: {_quote(scope.checkout.to_project(directory))}}}"
+
+
+def list_directories(files: Iterable[str]) -> list[str]:
+    """Return the directories of some files, without those that lie below another of them."""
+    directories = set(map(posixpath.dirname, files))
+    return sorted(directory for directory in directories if directories.isdisjoint(parent_paths(directory)))
 
 
 def advise_exclusion(scope: ProjectScope, build: Candidate) -> str:
@@ -44,10 +57,15 @@ def list_included_projects(scope: ProjectScope, roots: Iterable[Candidate]) -> l
     return sorted(map(scope.checkout.to_project, projects))
 
 
-def ask_for_entrypoints(scope: ProjectScope, roots: Sequence[Candidate]) -> Diagnostic:
-    """Create the error for a project without `spec.entrypoints`. Its hint lists the discovered `roots`."""
-    # One file can define several deployers.
-    entries = ", ".join(dict.fromkeys(format_entry(scope, root) for root in roots))
+def ask_for_entrypoints(scope: ProjectScope, roots: Sequence[Candidate], plain: Iterable[str]) -> Diagnostic:
+    """Create the error for a project without `spec.entrypoints`.
+
+    Its hint lists the discovered `roots`, and the directories of the agents among the `plain` source files.
+    """
+    items = [format_entry(scope, root) for root in roots]
+    for directory in list_directories(filter(scope.needs_entry, plain)):
+        items.append(format_directory(scope, directory))
+    entries = ", ".join(dict.fromkeys(items))  # One file can define several deployers.
     hint = f"add `entrypoints: [{entries}]` to `spec`"
     # Otherwise the agents of those projects would get a second lock in this one.
     if projects := list_included_projects(scope, roots):
@@ -60,7 +78,7 @@ def ask_for_entrypoints(scope: ProjectScope, roots: Sequence[Candidate]) -> Diag
         Reason.ENTRY_POINT_MISSING,
         ("spec",),
         "the project's kagent objects come from builds, so it must list those builds in `spec.entrypoints`",
-        hint=f"{hint}; leave out any build that you do not deploy",
+        hint=f"{hint}; leave out any entry that you do not deploy",
     )
 
 

@@ -14,6 +14,7 @@ import re
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import replace
 from functools import cached_property
+from itertools import filterfalse
 from typing import Final
 
 from kagent_render.common.diagnostics.model import Diagnostic, Severity, SourcePosition
@@ -25,19 +26,17 @@ from kagent_render.common.values import index_by
 from kagent_render.manifests.config import projects_among
 from kagent_render.manifests.external import is_external
 from kagent_render.manifests.objects import is_controller_only, is_primary, is_used
+from kagent_render.sources.builds.naming import Naming, merge_namings, read_naming
 from kagent_render.sources.builds.planning.graph import Candidate
 from kagent_render.sources.builds.planning.owners import Owners
+from kagent_render.sources.builds.planning.plan import Renaming
 from kagent_render.sources.builds.planning.scope import ProjectScope
-from kagent_render.sources.builds.proposal import advise_exclusion, format_entry
+from kagent_render.sources.builds.proposal import advise_exclusion, format_directory, format_entry
 from kagent_render.sources.builds.result import LeftOut
 from kagent_render.sources.files.checkout import is_kustomization, resolve_path
 
 _COMMENTED_PATH: Final = re.compile(r"""(?m)^[ \t]*#[# \t]*(?:- *(?:path: *)?|path: *)["']?([\w./-]+)""")
 """Finds the path in `# - ../base/refunder`, or in a deployer's `#   path: ./apps/refunder`."""
-_RENAMING: Final = re.compile(rb"/metadata/name\b|allowNameChange|fieldPaths")
-"""Finds a patch or a replacement that may rename an object, as `path: /metadata/name` does."""
-_GIVEN_NAME: Final = re.compile(r"""(?:(?:value|name)[\\"']*:[\s\\"']*|=)([a-z0-9][a-z0-9.-]*)""")
-"""Finds what may be the new name, in `value: teller`, `"name": "teller"` or a generator's `NAME=teller`."""
 
 
 class LeftOutSearch:
@@ -58,10 +57,18 @@ class LeftOutSearch:
         self._builds = builds
         self._built = built
         self._found: list[LeftOut] = []
+        self._strays: set[str] = set()
 
-    def list_owned(self, paths: Iterable[str]) -> list[str]:
-        """Return those of some source files that count only if a build includes them."""
-        return [path for path in sorted(paths) if self._needs_build(path) and self._owners.find(path)]
+    def select_unread(self, paths: Iterable[str]) -> list[str]:
+        """Return those of some unclaimed source files that are owned or stray, and so are not plain."""
+        unread = []
+        for path in filter(self._needs_build, sorted(paths)):
+            if self._owners.find(path):
+                unread.append(path)
+            elif not self._scope.may_be_plain(path):
+                unread.append(path)
+                self._strays.add(path)
+        return unread
 
     def warn(self, unlisted: Iterable[Candidate], files: Iterable[str]) -> list[Diagnostic]:
         """Return a warning for each of some `unlisted` builds, for the other `files`, and for new teams."""
@@ -97,12 +104,17 @@ class LeftOutSearch:
             # accepted long ago, must not stand for what our own builds have dropped.
             if scope.checkout.to_repository(left_out.file) in dropped:
                 covered.update(map(scope.checkout.to_repository, left_out.paths))
+        # An overlay that was dropped may have renamed the objects of its bases.
+        overlays: list[Candidate] = []
+        for path in filter(is_kustomization, dropped):
+            overlays += scope.graph.candidates(path)
+        naming = merge_namings([self._naming, self._read_naming(overlays)])
         found = []
         for path in sorted(dropped.keys() - covered):
             if scope.is_deselected(path) or scope.catalog.is_excluded(path):
                 continue
             if scope.checkout.find_chart(path) is None and self._needs_build(path):
-                found.append(self._describe_file(path, dropped[path]))
+                found.append(replace(self._describe_file(path, dropped[path]), naming=naming))
         return [*found, *self._found]
 
     def _find_dropped_files(self) -> dict[str, Candidate]:
@@ -160,6 +172,12 @@ class LeftOutSearch:
         else:
             hint = f"{entry}, or include it in a listed build"
         left_out = self._describe(build.path, {build.path, *inputs}, hint, owner=owner)
+        # Its files are searched together, because a replacement can take the new name from any of them.
+        others = filterfalse(scope.catalog.has_primary, sorted({build.path, *inputs}))
+        written = read_naming(b"\n".join(map(scope.checkout.peek, others)))
+        left_out = replace(
+            left_out, naming=merge_namings([self._naming, self._read_naming([build]), written])
+        )
         # An overlay of one of our own bases is no dropped base, but another environment. If it sets a
         # namespace, its agents are only there.
         namespaces = [renaming.namespace for renaming in build.plan.renamings if renaming.namespace]
@@ -169,6 +187,11 @@ class LeftOutSearch:
         return left_out
 
     def _describe_file(self, path: str, owner: Candidate | None) -> LeftOut:
+        directory = format_directory(self._scope, posixpath.dirname(path))
+        entry = f"add `- {directory}` to `spec.entrypoints`"
+        if path in self._strays:
+            hint = f"if it is deployed as it is, {entry}, or else include it in a listed build"
+            return replace(self._describe(path, [path], hint), is_stray=True)
         if owner is None:
             return self._describe(path, [path], "include it in a build that `spec.entrypoints` lists")
         hint = f"include it in `{self._name(owner.path)}`"
@@ -177,10 +200,14 @@ class LeftOutSearch:
             return self._describe(path, [path], hint, owner=owner)
         if owner.deployer:
             hint = f"change the filter that hides it from `{sanitize_text(self._scope.graph.label(owner))}`"
+        # Without its owner, an agent would still lack an entry.
+        lacks_entry = not self._scope.may_be_plain(path)
         if owner.path not in self._built and owner not in self._builds:
             hint += f"; {advise_exclusion(self._scope, owner)}"
+            hint += f", and {entry}" if lacks_entry else ""
         else:
             hint += ", or if something else deploys it, move it out of that build's directory"
+            hint += ", into a `directory` that you list in `spec.entrypoints`" if lacks_entry else ""
         return self._describe(path, [path], hint, owner=owner)
 
     def _describe(
@@ -198,36 +225,38 @@ class LeftOutSearch:
             advisory=scope.is_draft(file),  # A new team's draft must not fail the checks of the others.
         )
         documents: list[Document] = []
-        others = []
         for path in sorted(paths):
-            if scope.catalog.has_primary(path):
-                documents += filter(is_primary, scope.catalog.parse(path).documents)
-            else:
-                others.append(path)
+            documents += filter(is_primary, scope.catalog.parse(path).documents)
         return LeftOut(
             file=scope.checkout.to_project(file),
             warning=warning,
             paths=frozenset(map(scope.checkout.to_project, paths)),
             documents=tuple(documents),
-            given_names=frozenset(self._list_given_names(others) | self._names_from_builds),
+            naming=self._naming,
             owner=scope.checkout.to_project(owner.path) if owner else None,
         )
 
     @cached_property
-    def _names_from_builds(self) -> set[str]:
-        """The names that the entry points might give to a left-out object if they included it again."""
-        # A deployer that is commented out still has its patches in its file.
-        files = set(self._scope.deployer_files)
-        for build in self._builds:
-            files.update(build.plan.patches, build.plan.rewritten)
-        return {name for path in files for name in self._list_given_names([path])}
+    def _naming(self) -> Naming:
+        """How the entry points might rename a left-out object if they included it again."""
+        # A deployer that is commented out still has its patches and its prefix in its file.
+        return self._read_naming(self._builds, self._scope.deployer_files)
 
-    def _list_given_names(self, paths: Iterable[str]) -> set[str]:
-        """Return the names in some files, if one of those files can rename an object."""
-        text = b"\n".join(map(self._scope.checkout.peek, paths))
-        if not _RENAMING.search(text):
-            return set()
-        return set(_GIVEN_NAME.findall(text.decode(errors="replace")))
+    def _read_naming(self, builds: Iterable[Candidate], other_files: Iterable[str] = ()) -> Naming:
+        """Return what some builds, and all that they deploy, state about names."""
+        # A deployer that has lost its last agent is no longer run, but its parent still leads to it.
+        plans = {deployed.plan for build in builds for deployed in self._scope.graph.descend(build)}
+        files = set(other_files)
+        renamings: set[Renaming] = set()
+        for plan in plans:
+            files.update(plan.patches, plan.rewritten)
+            renamings.update(plan.renamings)
+        planned = Naming(
+            prefixes=frozenset(renaming.prefix for renaming in renamings),
+            suffixes=frozenset(renaming.suffix for renaming in renamings),
+        )
+        written = [read_naming(self._scope.checkout.peek(path)) for path in files]
+        return merge_namings([planned, *written])
 
     def _name(self, path: str) -> str:
         return sanitize_text(self._scope.checkout.to_project(path))

@@ -15,7 +15,7 @@ from __future__ import annotations
 
 import posixpath
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any, Final
 
@@ -132,6 +132,19 @@ def list_includes(checkout: Checkout, kustomization: Kustomization) -> Iterator[
         for index, name in enumerate(names):
             if name is not None:
                 yield Include((field, index), name, find_entry(checkout, kustomization, name))
+
+
+def find_patch_files(checkout: Checkout, kustomizations: Iterable[Kustomization]) -> set[str]:
+    """Return the files that some kustomizations use only as patches, and that hold no complete objects."""
+    patches: set[str] = set()
+    included: set[str | None] = set()
+    for kustomization in kustomizations:
+        included.update(include.path for include in list_includes(checkout, kustomization))
+        for field in PATCH_FIELDS:
+            for entry in as_list(kustomization.fields.get(field)):
+                if path := find_entry(checkout, kustomization, fold_fields(entry).get("path", entry)):
+                    patches.add(path)
+    return patches - included
 
 
 def find_entry(checkout: Checkout, kustomization: Kustomization, name: object) -> str | None:

@@ -11,6 +11,7 @@ from collections.abc import Callable, Iterable
 from functools import cached_property
 
 from kagent_render.common.fs.paths import MANIFEST_SUFFIXES
+from kagent_render.sources.builds.planning.includes import find_patch_files, read_kustomization
 from kagent_render.sources.files.checkout import Checkout, is_kustomization
 from kagent_render.sources.files.parsing import is_unrelated_json, mentions_deployer
 
@@ -53,6 +54,12 @@ class Inventory:
     def build_files(self) -> FileSet:
         """The files that may define a kustomization, a Flux or Argo CD object, or a Helm release."""
         return FileSet(self._checkout, filter(self._is_build_file, self.delivery_files.paths))
+
+    @cached_property
+    def patch_files(self) -> set[str]:
+        """The files that the repository's kustomizations use only as patches."""
+        paths = filter(is_kustomization, self.delivery_files.paths)
+        return find_patch_files(self._checkout, [read_kustomization(self._checkout, path) for path in paths])
 
     def _is_build_file(self, path: str) -> bool:
         return is_kustomization(path) or mentions_deployer(self._checkout.peek(path))
