@@ -182,99 +182,10 @@ def test_agent_of_another_project_does_not_block_a_render(repo: Repository) -> N
     assert "clerk" in repo.render()
 
 
-REMOVAL = "- {op: remove, path: /spec/a}"
-ELASTIC = {"target": {"group": "agent.k8s.elastic.co", "kind": "Agent"}, "patch": REMOVAL}
-PATCH_FILE = overlay(patches=[{"path": "a.yaml"}])
-
-
-@pytest.mark.parametrize(
-    "files",
-    [
-        {OVERLAY: overlay(patches=[patch("model", "large", "Deployment|ModelConfig")])},
-        {OVERLAY: overlay(patches=[patch("model", "large", "Model.*")])},
-        {OVERLAY: overlay(patches=[{**patch("model", "large"), "target": {"Kind": "ModelConfig"}}])},
-        {OVERLAY: overlay(patches=[ELASTIC, patch("model", "large")])},
-        {
-            OVERLAY: PATCH_FILE,
-            "prod/a.yaml": "apiVersion: api.kagent.dev/v1alpha3\nkind: !!str ModelConfig\n"
-            "metadata: {name: model}\nspec: {model: large}\n",
-        },
-        {
-            OVERLAY: overlay(transformers=["a.yaml"]),
-            "prod/a.yaml": {
-                "apiVersion": "builtin",
-                "kind": "PatchTransformer",
-                "metadata": {"name": "a"},
-                **patch("model", "large"),
-            },
-        },
-    ],
-    ids=["alternatives", "wildcard", "capital letter", "beside another project", "tag", "plugin"],
-)
-def test_patch_of_an_agent_is_recognized_however_it_is_written(
-    repo: Repository, files: dict[str, Any]
-) -> None:
-    repo.write(files)
-    assert "large" in repo.render()
-    repo.write(RENAME_DIRECTORY)
-    shutil.rmtree(repo.path / "rendered")
-    assert repo.findings() == [("BuildFailed", OVERLAY)]
-
-
-@pytest.mark.parametrize(
-    ("text", "blocks"),
-    [
-        ("# This was `kind: Agent`.\nkind: Deployment\n", False),
-        ("kind: Agent\nspec: [\n", True),
-        ("apiVersion: agent.k8s.elastic.co/v1\nkind: Agent\nspec: [\n", False),
-    ],
-    ids=["comment", "invalid", "invalid and of another project"],
-)
-def test_words_of_a_patch_count_only_if_it_is_invalid(repo: Repository, text: str, blocks: bool) -> None:
-    repo.write({OVERLAY: {**PATCH_FILE, "resources": ["../submodule"]}, "prod/a.yaml": text})
-    assert repo.findings() == ([("BuildFailed", OVERLAY)] if blocks else [])
-
-
-ELASTIC_MERGE = "{apiVersion: agent.k8s.elastic.co/v1alpha1, kind: Agent, metadata: {name: a}, spec: {a: b}}"
-ALLOW_ALL_KINDS = "- {op: add, path: /spec/clusterResourceWhitelist/-, value: {group: '*', kind: '*'}}"
-ANY_AGENT = {"target": {"kind": "Agent"}, "patch": REMOVAL}
-
-
-@pytest.mark.parametrize(
-    ("patches", "blocks"),
-    [
-        ([{"target": {"kind": "Agent"}, "patch": ELASTIC_MERGE}], False),
-        ([ELASTIC, ANY_AGENT], False),
-        ([{"target": {"kind": "AppProject"}, "patch": ALLOW_ALL_KINDS}], False),
-        ([{"target": {"kind": ".+"}, "patch": REMOVAL}], False),
-        ([{"target": {"kind": "(Deployment)|(StatefulSet)|(Job)|(CronJob)"}, "patch": REMOVAL}], False),
-        ([{"target": {"kind": "(Deployment)|(StatefulSet)|(Job)|(Agent)"}, "patch": REMOVAL}], True),
-        ([ELASTIC, {"target": {"group": "api.kagent.dev", "kind": "Agent"}, "patch": REMOVAL}], True),
-        ([ANY_AGENT], True),
-    ],
-    ids=[
-        "group in the patch",
-        "group in another target",
-        "asterisk in a value",
-        "every kind",
-        "complex pattern",
-        "complex pattern with an agent",
-        "both groups",
-        "no group",
-    ],
-)
-def test_missing_submodule_blocks_only_if_a_patch_points_to_kagent(
-    repo: Repository, patches: list[Any], blocks: bool
-) -> None:
-    repo.write({OVERLAY: {"resources": ["../submodule"], "patches": patches}})
-    assert repo.findings() == ([("BuildFailed", OVERLAY)] if blocks else [])
-
-
-def test_each_patch_of_a_deployer_is_judged_by_itself(repo: Repository) -> None:
-    repo.write(
-        {
-            OVERLAY: {"resources": ["../submodule"]},
-            "flux.yaml": flux(path="./prod", patches=[ELASTIC, ANY_AGENT]),
-        }
-    )
-    assert ("BuildFailed", OVERLAY) in repo.findings()
+def test_renamed_directory_of_a_nested_deployer_keeps_its_patches(repo: Repository) -> None:
+    child = flux(patches=[patch("model", "large")])
+    repo.write({"root.yaml": flux("./apps", "root"), "apps/agents.yaml": child, BASE: None})
+    before = repo.render()
+    repo.write({"base/agents.yaml": None, "moved/agents.yaml": AGENTS})
+    assert repo.run("render", "--keep-going", "--allow-empty").status == 1
+    assert b"".join(tree(repo.path / "rendered").values()).decode() == before

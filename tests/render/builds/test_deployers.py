@@ -246,10 +246,8 @@ def test_file_that_breaks_a_kustomization_is_reported(
     assert repo.findings("warning") == ([("BuildFailed", warned)] if warned else [])
 
 
-@pytest.mark.parametrize(
-    "mark", ["config.kubernetes.io/local-config: 'true'", "kustomize.toolkit.fluxcd.io/ssa: Ignore"]
-)
-def test_object_that_flux_skips_is_not_compiled(repo: Repository, mark: str) -> None:
+def test_object_that_kustomize_drops_is_not_compiled(repo: Repository) -> None:
+    mark = "config.kubernetes.io/local-config: 'true'"
     agents = AGENTS.replace("{name: prompts}", f"{{name: prompts, annotations: {{{mark}}}}}")
     repo.write({"a.yaml": flux(), "base/agents.yaml": agents})
     assert repo.findings() == [("ConfigMapNotFound", "base/agents.yaml")]

@@ -14,7 +14,9 @@ from tests.render.repository import (
     AGENTS,
     OLD_AGENTS,
     OVERLAY,
+    PLATFORM,
     Repository,
+    agent,
     application,
     config,
     flux,
@@ -347,3 +349,34 @@ def test_target_needs_evidence_of_an_agent(bare: Repository, api: str, kind: str
     bare.write({"chart/Chart.yaml": chart, "chart/templates/a.yaml": text})
     assert run("init", cwd=bare.path).status == 0
     assert yaml.safe_load((bare.path / "kagent-render.yaml").read_text())["spec"].get("target") == target
+
+
+@pytest.mark.parametrize("patched", [{"interval": "1h"}, {"path": "./base"}])
+def test_clusters_with_their_own_variables_and_patches_get_projects(repo: Repository, patched: Any) -> None:
+    variables = {"substituteFrom": [{"kind": "ConfigMap", "name": "vars"}]}
+    shared = flux("./replaced" if "path" in patched else "./base", postBuild=variables)
+    repo.write({"base/agents.yaml": AGENTS.replace("Help.", "'Help in ${CLUSTER}.'")})
+    repo.write({"shared/agents.yaml": shared, "shared/kustomization.yaml": {"resources": ["agents.yaml"]}})
+    for name in ("north", "south"):
+        values = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "vars"}}
+        repo.write(
+            {
+                f"clusters/{name}/sync.yaml": flux(f"./clusters/{name}", "flux-system"),
+                f"clusters/{name}/vars.yaml": values | {"data": {"CLUSTER": name}},
+                f"clusters/{name}/patch.yaml": shared | {"spec": patched},
+                f"clusters/{name}/kustomization.yaml": {
+                    "resources": ["sync.yaml", "vars.yaml", "../../shared"],
+                    "patches": [{"path": "patch.yaml"}],
+                },
+            }
+        )
+    assert run("init", cwd=repo.path).status == 0
+    for name in ("north", "south"):
+        assert f"Help in {name}." in repo.render(root=f"environments/{name}")
+
+
+@pytest.mark.parametrize("is_agent_built", [True, False])
+def test_plain_agents_are_listed_only_if_no_build_has_one(repo: Repository, is_agent_built: bool) -> None:
+    repo.write({"base/agents.yaml": AGENTS if is_agent_built else PLATFORM, "lab/a.yaml": agent("scout")})
+    plain = [] if is_agent_built else [{"directory": "lab"}]
+    assert init(repo)["entrypoints"] == [{"kustomize": "base"}, *plain]

@@ -45,6 +45,20 @@ def test_proposal_comes_with_a_warning_about_another_repository(repo: Repository
     assert (result.status, "was taken for this repository" in result.err) == (1, url == THEIRS)
 
 
+def test_child_of_a_listed_application_can_be_excluded(repo: Repository) -> None:
+    git(repo.path, "remote", "add", "origin", OURS)
+    repo.write({"root.yaml": application("apps", repoURL=OURS), "apps/a.yaml": application(repoURL=OURS)})
+    repo.render()
+    repo.write({"apps/b.yaml": application(repoURL=THEIRS, kustomize={"namespace": "billing"})})
+    hints = [found["hint"] for found in repo.run("check").json["diagnostics"]]
+    assert any('add `"!apps/b.yaml"` to `spec.sources`' in hint for hint in hints)
+    repo.configure(sources=["!apps/b.yaml"])
+    assert repo.run("check", "--strict").status == 0
+    # A wider pattern only limits the search, so the listed Application still leads to both.
+    repo.configure(sources=["!apps"])
+    assert "billing" in repo.render()
+
+
 def test_warning_does_not_hide_the_suspected_application(repo: Repository) -> None:
     git(repo.path, "remote", "add", "origin", OURS)
     repo.write({"app.yaml": application("base", repoURL=THEIRS)})

@@ -142,7 +142,7 @@ def test_review_shows_a_removal_and_then_a_new_agent(bare: Repository, target: s
     start(bare, FLAT | ON | {"agents/b.yaml": f"{model}---\n{payer}"}, target=target)
     bare.write(OFF)
     (error,) = bare.run("render").errors
-    (directory,) = re.findall(r"delete `([^`]*)`", error["hint"])
+    (directory,) = re.findall(r"`git rm -rf -- ([^`]*)`", error["hint"])
     shutil.rmtree(bare.path / directory)
     assert bare.findings("warning") == [("AgentNotCompiled", "agents/b.yaml")]
     assert list_changes(bare) == [("removed", "payer")]
@@ -227,7 +227,7 @@ def test_plugin_leaves_only_after_a_confirmation(platform: Path) -> None:
     before = repo.render()
     repo.write({"kustomization.yaml": {"resources": [name for name in files if name != "stockout.yaml"]}})
     (error,) = repo.run("render", "--keep-going").errors
-    assert (error["reason"], "delete" in error["hint"]) == ("AgentNotCompiled", False)
+    assert (error["reason"], "rm -r" in error["hint"]) == ("AgentNotCompiled", False)
     assert b"".join(tree(platform / "rendered").values()).decode() == before
     accept(repo, error["hint"])
     assert repo.render() != before
@@ -307,7 +307,9 @@ def test_edit_of_a_left_out_file_stays_in_the_gate(bare: Repository) -> None:
 @pytest.mark.parametrize("line", ["../base/b", "b.yaml"])
 def test_file_outside_the_project_needs_a_confirmation_too(bare: Repository, line: str) -> None:
     settings = config(entrypoints=[{"kustomize": "../prod"}])
-    bare.write({"project/kagent-render.yaml": settings, **BASES, "prod/b.yaml": agent("payer")})
+    bare.write({"project/kagent-render.yaml": settings, **BASES})
+    if line == "b.yaml":
+        bare.write({"prod/b.yaml": agent("payer")})
     bare.write({OVERLAY: {"resources": ["../base/clerk", line]}})
     bare.render(root="project")
     bare.write({OVERLAY: f"resources:\n- ../base/clerk\n# - {line}\n"})
@@ -373,7 +375,7 @@ def test_removal_is_shown_with_an_output_branch(bare: Repository) -> None:
     assert run("commit", "--offline", cwd=bare.path).status == 1
 
     (error,) = bare.run("check").errors
-    assert "delete" not in error["hint"]
+    assert "rm -r" not in error["hint"]
     accept(bare, error["hint"])
     assert list_changes(bare) == [("removed", "payer")]
     bare.commit()

@@ -1,4 +1,4 @@
-"""For kagent's controller, `init` proposes every deployer and values file that it can find."""
+"""For kagent's controller, `init` proposes the files on the way to the agents and to its chart."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 import yaml
 
-from tests.render.repository import AGENTS, OLD_AGENTS, Repository, application
+from tests.render.repository import AGENTS, OLD_AGENTS, Repository, application, flux
 from tests.running import run
 
 Files = dict[str, Any]
@@ -27,6 +27,17 @@ RELEASE = {
     "metadata": {"name": "kagent"},
     "spec": {"chart": {"spec": {"chart": "kagent"}}},
 }
+
+
+def manifest(kind: str, name: str, **spec: Any) -> Files:
+    """Return one of Flux's sources, or a HelmRelease."""
+    group = "helm" if kind == "HelmRelease" else "source"
+    return {
+        "apiVersion": f"{group}.toolkit.fluxcd.io/v1",
+        "kind": kind,
+        "metadata": {"name": name},
+        "spec": spec,
+    }
 
 
 def propose(path: Path, files: Files) -> list[str]:
@@ -58,7 +69,7 @@ LAYOUTS: dict[str, tuple[Files, list[str]]] = {
             "argo/a.yaml": yaml.safe_dump(application("other", **REMOTE), allow_unicode=True),
             "platform/données.yaml": "a: 1",
         },
-        ["argo", "platform/données.yaml"],
+        ["argo/a.yaml", "platform/données.yaml"],
     ),
     "wrapper without its archive": (
         {
@@ -77,7 +88,7 @@ LAYOUTS: dict[str, tuple[Files, list[str]]] = {
             },
             "eu/a.yaml": "a: 1",
         },
-        ["base", "eu/a.yaml", "eu/kustomization.yaml"],
+        ["base/kustomization.yaml", "base/release.yaml", "eu/a.yaml", "eu/kustomization.yaml"],
     ),
     "archive that seems to name the agents": (
         {"a.sh": INSTALL, "agents/charts/a-1.0.0.tgz": "\x1f .. "},
@@ -88,7 +99,47 @@ LAYOUTS: dict[str, tuple[Files, list[str]]] = {
         ["a.sh", "vendor/rbac-1.0.0.tgz"],
     ),
     "wildcard in a name": ({"[a].sh": INSTALL}, ["[[]a].sh"]),
-    "too many": ({f"apps/{number}/a.sh": INSTALL for number in range(21)}, ["apps"]),
+    "many files": (
+        {f"apps/{number}/a.sh": INSTALL for number in range(10, 31)},
+        [f"apps/{number}/a.sh" for number in range(10, 31)],
+    ),
+    "variable that stands for any application": (
+        {"a.sh": f'{INSTALL}; kubectl apply -k "apps/$1"', "apps/web/kustomization.yaml": {"resources": []}},
+        ["a.sh"],
+    ),
+    "chart and values in other objects": (
+        {
+            "flux/chart.yaml": manifest("OCIRepository", "chart", url="oci://example.com/helm/kagent"),
+            "flux/release.yaml": manifest(
+                "HelmRelease",
+                "platform",
+                chartRef={"kind": "OCIRepository", "name": "chart"},
+                valuesFrom=[{"kind": "ConfigMap", "name": "settings"}],
+            ),
+            "flux/settings.yaml": {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "settings"}},
+            "flux/web.yaml": manifest("HelmRelease", "web"),
+        },
+        ["flux/chart.yaml", "flux/release.yaml", "flux/settings.yaml"],
+    ),
+    "cluster with other applications": (
+        {
+            "cluster/sync.yaml": flux("./cluster", "flux-system"),
+            "cluster/source.yaml": manifest("GitRepository", "flux-system"),
+            "cluster/every.yaml": "- {op: add, path: /spec/timeout, value: 5m}",
+            "cluster/kustomization.yaml": {
+                "resources": ["sync.yaml", "source.yaml", "../apps/agents.yaml", "../apps/web.yaml"],
+                "patches": [{"path": "every.yaml", "target": {"kind": "Kustomization"}}],
+            },
+            "apps/agents.yaml": flux("./agents"),
+            "apps/web.yaml": flux("./shop", "web"),
+            "agents/kustomization.yaml": {"resources": ["clerk.yaml"]},
+            "lint.sh": "yamllint agents/",
+        },
+        [
+            "apps/agents.yaml",
+            *(f"cluster/{name}.yaml" for name in ("every", "kustomization", "source", "sync")),
+        ],
+    ),
 }
 
 

@@ -8,6 +8,8 @@ from tests.render.repository import config
 from tests.review.outside.support import CONFIG, Json, Project
 
 TEAM, OTHER_TEAM = {"kustomize": "a", "namespace": "a"}, {"kustomize": "b", "namespace": "b"}
+CHART = {"helm": {"chart": "c", "values": ["v"]}}
+V1 = {"target": "kagent/v1"}
 
 
 def images(name: str, digit: str) -> Json:
@@ -40,6 +42,10 @@ def list_messages(project: Project, before: Json, after: Json) -> list[str]:
             'gains `{"kustomize": "b"}`',
         ),
         ({"entrypoints": [TEAM, OTHER_TEAM]}, {"entrypoints": [TEAM]}, "loses"),
+        ({"entrypoints": [TEAM]}, {"entrypoints": [{"kustomize": "./a"}]}, "loses"),
+        ({"entrypoints": [TEAM]}, {"entrypoints": [TEAM, {"directory": "."}]}, "gains"),
+        ({"entrypoints": [CHART]}, {"entrypoints": [{"helm": {"chart": "c", "values": ["w"]}}]}, "loses"),
+        ({**V1, "entrypoints": [TEAM]}, {**V1, "entrypoints": [TEAM, OTHER_TEAM]}, "gains"),
         (images("ours", "1"), images("theirs", "1"), "theirs"),
     ],
 )
@@ -54,6 +60,17 @@ def test_setting_is_named_with_its_values(project: Project, before: Json, after:
         ({}, {"output": "rendered", "artifacts": {"oci": {"platform": "linux/amd64"}}}),
         ({}, {"kubeVersion": "1.35", "substrate": {"resources": {"cpu": 2}, "probeTimeoutSeconds": 5}}),
         ({"entrypoints": [{"kustomize": "b"}]}, {"entrypoints": [TEAM, {"kustomize": "b"}]}),
+        (
+            {**V1, "entrypoints": [TEAM | {"team": "t"}, CHART, {"directory": "."}]},
+            {
+                **V1,
+                "entrypoints": [
+                    TEAM | {"kustomize": "./a/kustomization.yaml", "team": "t/"},
+                    {"helm": {"chart": "../agents/c", "values": ["./v"]}},
+                    {"directory": "./"},
+                ],
+            },
+        ),
         (images("ours", "1"), images("ours", "2")),
     ],
 )
