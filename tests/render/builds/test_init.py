@@ -142,6 +142,7 @@ TEMPLATE = "apiVersion: kagent.dev/v1alpha2\nkind: Agent\nmetadata:\n  name: a\n
 def test_names_a_mistake_instead_of_excluding_the_agent(repo: Repository, mistake: str) -> None:
     agent = AGENT.replace("Help.", "Be {{ .AgentName }}.\n    stream: true").replace("tools: []", mistake)
     repo.write({"base/agents.yaml": OLD_AGENTS, "porter.yaml": agent.replace("clerk", "porter")})
+    repo.write({"base/kustomization.yaml": None})
     message = run("init", cwd=repo.path).err
     ((reason, path),) = repo.findings()
     assert f"error[{reason}]" in message
@@ -351,10 +352,22 @@ def test_target_needs_evidence_of_an_agent(bare: Repository, api: str, kind: str
     assert yaml.safe_load((bare.path / "kagent-render.yaml").read_text())["spec"].get("target") == target
 
 
-@pytest.mark.parametrize("patched", [{"interval": "1h"}, {"path": "./base"}])
-def test_clusters_with_their_own_variables_and_patches_get_projects(repo: Repository, patched: Any) -> None:
+REDIRECT = {**patch("path", "./base"), "target": {"kind": "Kustomization", "name": "agents"}}
+
+
+@pytest.mark.parametrize(
+    ("path", "patched", "inline"),
+    [
+        ("./base", {"interval": "1h"}, []),
+        ("./none", {"path": "./base"}, []),
+        ("./none", {"force": True}, [REDIRECT]),
+    ],
+)
+def test_clusters_with_their_own_variables_and_patches_get_projects(
+    repo: Repository, path: str, patched: Any, inline: Any
+) -> None:
     variables = {"substituteFrom": [{"kind": "ConfigMap", "name": "vars"}]}
-    shared = flux("./replaced" if "path" in patched else "./base", postBuild=variables)
+    shared = flux(path, postBuild=variables)
     repo.write({"base/agents.yaml": AGENTS.replace("Help.", "'Help in ${CLUSTER}.'")})
     repo.write({"shared/agents.yaml": shared, "shared/kustomization.yaml": {"resources": ["agents.yaml"]}})
     for name in ("north", "south"):
@@ -366,7 +379,7 @@ def test_clusters_with_their_own_variables_and_patches_get_projects(repo: Reposi
                 f"clusters/{name}/patch.yaml": shared | {"spec": patched},
                 f"clusters/{name}/kustomization.yaml": {
                     "resources": ["sync.yaml", "vars.yaml", "../../shared"],
-                    "patches": [{"path": "patch.yaml"}],
+                    "patches": [{"path": "patch.yaml"}, *inline],
                 },
             }
         )
@@ -379,4 +392,7 @@ def test_clusters_with_their_own_variables_and_patches_get_projects(repo: Reposi
 def test_plain_agents_are_listed_only_if_no_build_has_one(repo: Repository, is_agent_built: bool) -> None:
     repo.write({"base/agents.yaml": AGENTS if is_agent_built else PLATFORM, "lab/a.yaml": agent("scout")})
     plain = [] if is_agent_built else [{"directory": "lab"}]
-    assert init(repo)["entrypoints"] == [{"kustomize": "base"}, *plain]
+    message = run("init", cwd=repo.path).err
+    settings = yaml.safe_load((repo.path / "kagent-render.yaml").read_text())
+    assert settings["spec"]["entrypoints"] == [{"kustomize": "base"}, *plain]
+    assert ("warning[AgentNotCompiled]" in message) is is_agent_built

@@ -111,7 +111,7 @@ def test_messages(repo: Repository, snapshot: SnapshotAssertion) -> None:
 
 
 def test_nothing_is_proposed_or_written_while_a_build_is_broken(repo: Repository) -> None:
-    repo.write({OVERLAY: overlay(resources=["../typo"], patches=LARGE)})
+    repo.write({OVERLAY: overlay(resources=["../base", "../typo"], patches=LARGE)})
     result = run("render", "--offline", "--keep-going", "-o", "json", cwd=repo.path)
     assert [error["reason"] for error in result.errors] == ["BuildFailed"]
     assert not (repo.path / "rendered").exists()
