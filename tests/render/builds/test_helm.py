@@ -179,6 +179,7 @@ def flux_release(**spec: Any) -> dict[str, Any]:
     return {"apps/release.yaml": release | {"spec": {"chart": {"spec": chart}, **spec}}}
 
 
+ABOVE_SOURCE = {"chart": "../chart", "sourceRef": {"kind": "GitRepository"}, "valuesFiles": ["../prod.yaml"]}
 ADD_VALUES = {"resources": ["release.yaml"], "patches": [patch("values", {"model": "a"}, "HelmRelease")]}
 
 
@@ -191,7 +192,10 @@ ADD_VALUES = {"resources": ["release.yaml"], "patches": [patch("values", {"model
         (argocd_release(namespace="other"), False),
         (argocd_release(kubeVersion="1.20"), False),
         (argocd_release() | {"chart/.argocd-source.yaml": "helm: {}"}, False),
+        (argocd_release() | {"chart/.argocd-source-ops_a.yaml": "helm: {}"}, False),
         (flux_release(interval="1h"), True),
+        (flux_release(chart={"spec": ABOVE_SOURCE}), True),
+        (flux_release(chart={"spec": ABOVE_SOURCE}, values={"model": "a"}), False),
         (flux_release(commonMetadata={"labels": {"a": "b"}}), False),
         (flux_release(upgrade={"preserveValues": True}), False),
         (flux_release() | {"apps/kustomization.yaml": ADD_VALUES}, False),
