@@ -22,6 +22,7 @@ from tests.v0_manifests import agent, tool
 _VALUES = "chart/values.yaml"
 _EXTRA = "chart/templates/extra.yaml"
 _CLUSTER_API = "example.com/v1"
+_PLAIN = {"directory": "plain"}
 _CHART = {"helm": {"chart": "chart", "namespace": "chart", "values": []}}
 _WEB = "web/kustomization.yaml"
 _SERVICE = {"apiVersion": "v1", "kind": "Service", "metadata": {"name": "web"}}
@@ -47,7 +48,7 @@ def list_files(target: str) -> dict[str, Any]:
         "secret-reviewed", "{{ .Values.secret }} "
     )
     return {
-        "kagent-render.yaml": config(target=target, entrypoints=[{"kustomize": "prod"}, _CHART]),
+        "kagent-render.yaml": config(target=target, entrypoints=[{"kustomize": "prod"}, _CHART, _PLAIN]),
         "base/agents.yaml": agents,
         "base/kustomization.yaml": {"resources": ["agents.yaml"]},
         OVERLAY: overlay(namespace="prod"),
@@ -94,7 +95,7 @@ def list_edits(target: str) -> dict[str, dict[str, Any]]:
         "patch overlay": {
             OVERLAY: overlay(namespace="prod", patches=[patch("apiKeySecret", "secret-smuggled")])
         },
-        "unlist overlay": {"kagent-render.yaml": config(target=target, entrypoints=[_CHART])},
+        "unlist overlay": {"kagent-render.yaml": config(target=target, entrypoints=[_CHART, _PLAIN])},
         "edit secret value": _values(secret="secret-smuggled"),
         "put objects in value": _values(extra=hostile),
         "put template in value": _values(extra=_only_in_cluster(hostile)),

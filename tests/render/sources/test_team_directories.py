@@ -221,7 +221,7 @@ class TestProposedSources:
         repo.render()
         assert paste_sources(repo) == ["platform/**/*.yaml"]
 
-    def test_agent_outside_the_builds_keeps_its_lock(self, repo: Teams) -> None:
+    def test_agent_outside_the_builds_stays_among_the_sources(self, repo: Teams) -> None:
         agent = AGENT.replace("name: helpdesk", "name: extra\n  namespace: support-staging")
         repo.write({"plain/extra.yml": agent})
         repo.configure(sources=EVERYTHING)
@@ -246,6 +246,11 @@ class TestOutsideTheProject:
     def test_pattern_does_not_replace_the_default_ones(self, repo: Teams) -> None:
         repo.write(
             {"envs/staging/a.yaml": AGENT.replace("name: helpdesk", "name: a\n  namespace: support-staging")}
+        )
+        edit(
+            repo.path / "envs/staging/kagent-render.yaml",
+            "  entrypoints:",
+            "  entrypoints:\n  - directory: .",
         )
         assert repo.findings() == []
         assert (repo.path / "envs/staging/rendered/support-staging/runtime/a").is_dir()

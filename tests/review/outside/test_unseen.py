@@ -98,6 +98,8 @@ def test_removed_agent_must_be_gone(tmp_path: Path, name: str) -> None:
     files, reported = REMOVALS[name]
     project = Project.declared(tmp_path, "kagent/v0", {SECOND: CASHIER})
     project.write(files)
+    if name == "in a chart":  # `render` asks whether the agent is meant to leave.
+        shutil.rmtree(project.path / "agents/rendered/shop/agent/cashier")
     project.render()
     assert project.places() == ([("unreviewed", reported)] if reported else [])
     if reported:

@@ -47,6 +47,9 @@ class LeftOutSearch:
         owners: Its kustomizations and deployers.
         builds: The builds that the entry points have led to.
         built: The files that those builds have read.
+
+    Attributes:
+        strays: The files that `select_unread` has found to lack only a `directory` entry.
     """
 
     def __init__(
@@ -57,7 +60,7 @@ class LeftOutSearch:
         self._builds = builds
         self._built = built
         self._found: list[LeftOut] = []
-        self._strays: set[str] = set()
+        self.strays: set[str] = set()
 
     def select_unread(self, paths: Iterable[str]) -> list[str]:
         """Return those of some unclaimed source files that are owned or stray, and so are not plain."""
@@ -67,7 +70,7 @@ class LeftOutSearch:
                 unread.append(path)
             elif not self._scope.may_be_plain(path):
                 unread.append(path)
-                self._strays.add(path)
+                self.strays.add(path)
         return unread
 
     def warn(self, unlisted: Iterable[Candidate], files: Iterable[str]) -> list[Diagnostic]:
@@ -189,7 +192,7 @@ class LeftOutSearch:
     def _describe_file(self, path: str, owner: Candidate | None) -> LeftOut:
         directory = format_directory(self._scope, posixpath.dirname(path))
         entry = f"add `- {directory}` to `spec.entrypoints`"
-        if path in self._strays:
+        if path in self.strays:
             hint = f"if it is deployed as it is, {entry}, or else include it in a listed build"
             return replace(self._describe(path, [path], hint), is_stray=True)
         if owner is None:
