@@ -93,7 +93,7 @@ def test_documented_procedure_for_a_manifest_that_we_refuse(tmp_path: Path, nove
     scout = shop.objects["newer/scout"] = shop.objects.pop("Agent-scout")
     if novelty == "in a build":
         (tmp_path / "newer/kustomization.yaml").write_text("resources: [scout.yaml]\n")
-        shop.config["entrypoints"] = [{"kustomize": "newer"}]
+        shop.config["entrypoints"] = [{"kustomize": "newer"}, {"directory": "."}]
     before = shop.lock()
     commit_all(tmp_path)
 
