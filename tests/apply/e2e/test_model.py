@@ -8,6 +8,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 from dataclasses import dataclass, field
 from pathlib import Path
+from typing import Any
 
 import pytest
 from hypothesis import HealthCheck, settings
@@ -221,7 +222,7 @@ def running(postgresql_server: PostgreSQL, tmp_path: Path) -> Iterator[Running]:
     upstream = agents.upstream(tmp_path / "repository")
     tokens = tokens_file(tmp_path / "tokens.yaml", CALLERS)
     shipped, store = ShippedSettings(tmp_path), postgresql_server.fresh_database()
-    given = shipped.values | {"repo": str(upstream.directory), "ref": "main", "store": store}
+    given: dict[str, Any] = shipped.values | {"repo": str(upstream.directory), "ref": "main", "store": store}
     control = V1Control()
     with actors.substrate(control) as address:
         given |= {"substrate": address, "substrate_plaintext": True, "tokens": tokens}

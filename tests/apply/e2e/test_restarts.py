@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from pathlib import Path
+from typing import Any
 
 import pytest
 
@@ -27,7 +28,7 @@ def test_concurrent_clients_survive_restarts(postgresql_server: PostgreSQL, tmp_
     tokens, state = tokens_file(tmp_path / "tokens.yaml"), tmp_path / "state"
     address = f"127.0.0.1:{free_port()}"
     shipped = ShippedSettings(tmp_path)
-    values = shipped.values | {"listen": address, "store": postgresql_server.fresh_database()}
+    values: dict[str, Any] = shipped.values | {"listen": address, "store": postgresql_server.fresh_database()}
     settings = Settings(**values, repo=str(upstream.directory), ref="main", echo=True, tokens=tokens)
     clients = [Client(address, token(place), shipped.ca_file) for place in range(CLIENTS)]
     with run_workload(clients, seed=3) as working:

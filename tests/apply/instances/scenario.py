@@ -109,8 +109,8 @@ class Scenario:
 
     def instance(self) -> Instance:
         """Return the only stored instance."""
-        instance: Instance
-        (instance,) = self.store.all()
+        stored: list[Instance] = list(self.store.all())
+        (instance,) = stored
         return instance
 
     def instance_name(self) -> InstanceName:

@@ -131,7 +131,7 @@ def test_kagents_client_gets_only_its_fields_and_answers_without_parts(ann: Call
     assert list_tools(task["status"]["message"]) == [tool]
     assert set(list_tools(ann.call("GetTask", id=task["id"])["status"]["message"])[0]) > fields | {"server"}
 
-    empty = message("") | {"parts": [], "taskId": task["id"], "contextId": task["contextId"]}
+    empty: dict[str, Any] = message("") | {"parts": [], "taskId": task["id"], "contextId": task["contextId"]}
     assert kagent.reason("SendMessage", message=empty) == "INVALID_REQUEST"
     payload = {"type": "tool_approval_response", "approvals": [{"id": tool["id"], "approved": True}]}
     done = kagent.call("SendMessage", message=empty | {"metadata": {approvals.EXTENSION: payload}})["task"]

@@ -35,7 +35,8 @@ def test_client_can_discover_and_call_method(fakes: Fakes, client: Client) -> No
     pool = DescriptorPool(found)
     service = pool.FindServiceByName("kagent.api.v1alpha1.AgentInstanceService")
     method = service.FindMethodByName("GetAgentInstance")
-    request = GetMessageClass(method.input_type)(namespace="payments", agent_instance_id=uuid(1))
+    request_type: Any = GetMessageClass(method.input_type)
+    request = request_type(namespace="payments", agent_instance_id=uuid(1))
     call = client.channel.unary_unary(f"/{service.full_name}/{method.name}")
     reply: Any = GetMessageClass(method.output_type).FromString(call(request.SerializeToString(), timeout=60))
     assert reply.agent_instance.agent_template.name == "triage"

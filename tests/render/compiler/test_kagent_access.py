@@ -267,7 +267,8 @@ def test_identifiers_of_an_output_schema_do_not_reach_the_runtime(tmp_path: Path
 
 def test_memory_brings_tools_and_may_use_another_azure_version(shop: KagentShop) -> None:
     shop.model.update(provider="AzureOpenAI", azureOpenAI=AZURE)
-    shop.add("ModelConfig", "embed", **shop.model | {"azureOpenAI": AZURE | {"apiVersion": "2"}})
+    other_version: dict[str, Any] = {"azureOpenAI": AZURE | {"apiVersion": "2"}}
+    shop.add("ModelConfig", "embed", **shop.model | other_version)
     shop.harness["kagent"] = {"memory": {"modelConfigRef": {"name": "embed"}}}
     assert shop.sandbox()["builtinTools"][-2:] == ["load_memory", "save_memory"]
 

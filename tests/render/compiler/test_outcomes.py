@@ -215,7 +215,7 @@ def test_invalid_pin_stops_an_older_agent(tmp_path: Path) -> None:
 
 def test_summarizer_with_its_own_key_for_the_same_provider(tmp_path: Path) -> None:
     shop = Shop(tmp_path)
-    own = {"apiKeySecret": "other", "openAI": {"baseUrl": "https://models.example.com"}}
+    own: dict[str, Any] = {"apiKeySecret": "other", "openAI": {"baseUrl": "https://models.example.com"}}
     shop.add("ModelConfig", "small", **shop.model | own)
     summarizer = {"modelConfigRef": {"name": "small"}}
     shop.harness["kagent"] = {"compaction": {"compactionInterval": 3, "summarizer": summarizer}}
