@@ -3,6 +3,8 @@
 The database records each sandbox of an instance as a member, with the name and UID of its actor in Substrate.
 The actor may since have been replaced, or somebody else may have created one with the same name. These
 helpers compare the two first, so that we never suspend or delete an actor that is not ours.
+
+Only `can_catch_up` decides whether a new actor can recover a conversation from the store.
 """
 
 from __future__ import annotations

@@ -1,4 +1,7 @@
-"""Pass the user's proxies and CAs on to kagent-runtime, and report those with which it could not connect."""
+"""Pass the user's proxies and CAs on to kagent-runtime, and report those with which it could not connect.
+
+Only `read_network_variables` decides which proxy and CAs a local agent or `kagent-apply tools` uses.
+"""
 
 from __future__ import annotations
 
