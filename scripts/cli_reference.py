@@ -47,9 +47,12 @@ def generate_page(program: str) -> str:
     for option in (parameter for context in contexts for parameter in context.command.params):
         if isinstance(option, Option) and not option.hidden:
             uses.setdefault((option.section, option.name), []).append(option)
-    shared = [
-        same for same in uses.values() if len(same) > 1 and len({namesake.help for namesake in same}) == 1
-    ]
+    shared: list[list[Option]] = []
+    for same in uses.values():
+        # One list cannot give a flag two meanings, such as those of `--end-user` for clients and for `run`.
+        is_taken = any(other[0].opts == same[0].opts for other in shared)
+        if len(same) > 1 and len({namesake.help for namesake in same}) == 1 and not is_taken:
+            shared.append(same)
     sections = []
     for context in contexts:
         flags = [
