@@ -64,6 +64,13 @@ THROTTLED: Final = re.compile(
 )
 """Matches the ways to report a rate limit, such as "rate_limit_error" or "ThrottlingException"."""
 
+OVER_BUDGET: Final = re.compile(
+    r"\bbudget_exceeded\b"  # the error's type
+    r"|\bExceededBudget\b|Budget has been exceeded"  # "ExceededBudget: End User=ann over budget."
+    r"|exceeded budget for model=|Session budget exceeded|No deployments available - crossed budget"
+)
+"""Matches LiteLLM's ways to report a spent budget. Its status for that is a setting, 422 by default."""
+
 OVERLOADED: Final = re.compile(
     r"(?i)overloaded|service[ _]?unavailable|server (is )?(too )?busy|(at|over) capacity|high (demand|load)"
     r"|context size has been exceeded"  # llama.cpp's parallel requests have filled the cache that they share.

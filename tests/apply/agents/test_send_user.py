@@ -1,4 +1,4 @@
-"""Test that a real MCP server learns whose task it serves, through the real server and runtimes."""
+"""Test that an MCP server or a model learns whose task it serves, through the real server and runtimes."""
 
 from __future__ import annotations
 
@@ -17,8 +17,9 @@ from grpc import insecure_channel
 from kagent_apply import Client, Decision, Settings, serve
 from kagent_apply.api.end_users import END_USER_HEADER
 from kagent_local.conformance.mcp_server import serving_mcp
-from kagent_local.conformance.model import Call, ModelRequest, Reply, scripted_model
-from kagent_runtime.protocol import USER_HEADER, USER_KEY, reply_text
+from kagent_local.conformance.model import Call, ModelRequest, Raw, Reply, scripted_model
+from kagent_runtime.models.requests import OWNER_HEADER
+from kagent_runtime.protocol import USER_HEADER, USER_KEY, read_failure, reply_text
 from kagent_runtime.protocol.approvals import pending_calls
 from tests.apply.agents.harness import TIMEOUT, binding, commit_agents, manifest, template
 from tests.apply.revisions.harness import HARNESS, NAMESPACE, Upstream
@@ -89,6 +90,7 @@ def _send_forged(address: str, instance_id: str, text: str) -> None:
         ("authorization", f"Bearer {TOKENS['portal']}"),
         (END_USER_HEADER, OWNER["endUser"]),
         (USER_HEADER, json.dumps(FORGED)),
+        (OWNER_HEADER, "portal/someone-else"),
     ]
     request = a2a_pb2.SendMessageRequest(tenant=f"{NAMESPACE}/{instance_id}", message=message)
     with insecure_channel(address) as channel:
@@ -154,6 +156,45 @@ def test_server_learns_the_owner_from_every_agent_of_a_tree(engine: str, tmp_pat
     assert weather.called == ["forecast"]
     others = [weather.headers, weather.calls[0].meta, [(each.headers, each.body) for each in model.requests]]
     assert OWNER["endUser"] not in str(others)
+
+
+@pytest.mark.parametrize("engine", ["python", *long_cases(["claude", "codex"])])
+def test_gateway_can_keep_a_budget_for_each_end_user(engine: str, tmp_path: Path) -> None:
+    def gateway(request: ModelRequest) -> Reply:
+        if request.headers.get(OWNER_HEADER) == "portal/spender":
+            return Raw(429, json.dumps({"error": {"message": "Over budget.", "type": "budget_exceeded"}}))
+        if "You are the clerk" in request.system:
+            return _script(request)
+        return "Done."
+
+    checker = template("checker")
+    checker["spec"]["modelConfig"] = {"name": "named"}
+    clerk = template("clerk", binding("near", "checker", "Shared"), binding("far", "checker"))
+    with scripted_model(gateway) as model, ExitStack() as stack:
+        commit_agents(tmp_path, model.url, clerk, checker, variant=engine, named_model=True)
+        server = stack.enter_context(serve(_settings(tmp_path)))
+
+        def take_owners() -> list[str | None]:
+            owners = [request.headers.get(OWNER_HEADER) for request in model.requests]
+            model.requests.clear()
+            return owners
+
+        def ask(subject: str, end_user: str | None) -> a2a_pb2.Task:
+            with _connect(server.address, subject, end_user) as client:
+                instance = client.create(NAMESPACE, harness=HARNESS, template="checker")
+                return client.send(NAMESPACE, instance.id, "Hello.")
+
+        # Only the sub-agents have the model that asks for the name.
+        portal = stack.enter_context(_connect(server.address, "portal", OWNER["endUser"]))
+        instance = portal.create(NAMESPACE, harness=HARNESS, template="clerk")
+        _send_forged(server.address, instance.id, "near far")
+        assert take_owners() == [None, "portal/customer-17", "portal/customer-17", None]
+
+        failure = read_failure(ask("portal", "spender").status)
+        assert failure is not None
+        assert (failure.reason, take_owners()) == ("MODEL_RATE_LIMITED", ["portal/spender"])
+        assert (reply_text(ask("shop", "spender")), take_owners()) == ("Done.", ["shop/spender"])
+        assert (reply_text(ask("Jürgen", None)), take_owners()) == ("Done.", ["J%C3%BCrgen"])
 
 
 @contextmanager

@@ -2,17 +2,22 @@
 
 from __future__ import annotations
 
+import json
 from pathlib import Path
 from typing import Any
 
 import pytest
 
+from kagent_apply.backends.container import read_container
+from kagent_runtime.models.requests import OWNER_HEADER
 from tests.git_repositories import commit_all
 from tests.render.shop import IMAGE, OTHER_RUNTIME, SERVER, KagentShop, Shop, sub_agent
 from tests.running import tree
 
 ANNOTATION = "render.kagent.dev/send-user"
 ORDERS = "RemoteMCPServer-orders"
+MODEL = "ModelConfig-model"
+MODEL_USERS = ("root", "sub-agent", "summarizer")
 INVALID = ("InvalidSpec", f"metadata.annotations[{ANNOTATION}]")
 
 
@@ -50,10 +55,75 @@ def test_only_the_annotated_server_gets_the_setting(shop: Shop, kind: str) -> No
     assert settings == {"orders": None, "stock": True}
 
 
-def test_false_changes_no_byte(shop: Shop) -> None:
+def add_model(shop: Shop, user: str) -> str:
+    """Give the root, a sub-agent or the summarizer a model like the first one, and return its key."""
+    shop.add("ModelConfig", "own", **shop.objects[MODEL]["spec"])
+    shop.add_template("helper", systemPrompt="Help.")
+    shop.inline["tools"].append(sub_agent("helper"))
+    summarizer = {"modelConfigRef": {"name": "model"}}
+    shop.harness["kagent"]["compaction"] = {"compactionInterval": 5, "summarizer": summarizer}
+    if user == "summarizer":
+        summarizer["modelConfigRef"] = {"name": "own"}
+    elif user == "sub-agent":
+        shop.objects["AgentTemplate-helper"]["spec"]["modelConfig"] = {"name": "own"}
+    else:
+        shop.inline["modelConfig"] = {"name": "own"}
+    return "ModelConfig-own"
+
+
+@pytest.mark.parametrize("user", MODEL_USERS)
+def test_only_the_annotated_model_gets_the_setting(shop: Shop, user: str) -> None:
+    annotate(shop, add_model(shop, user))
+    models = shop.lock()["models"]
+    assert [name for name, lines in models.items() if "sendUser" in lines] == ["own"]
+    config = shop.document()
+    callers = {"root": config, "sub-agent": config["sub_agents"][0], "summarizer": config["compaction"]}
+    assert [name for name, caller in callers.items() if "send_user" in caller["model"]] == [user]
+    assert "send_user" not in config["http_tools"][0]
+    # The server tells the sandbox the name only if it finds the setting.
+    [template] = (path for path in shop.root.glob("rendered/**/*.yaml") if "containers:" in path.read_text())
+    assert read_container(template.read_bytes()).sends_user
+
+
+@pytest.mark.parametrize("user", MODEL_USERS)
+@pytest.mark.parametrize(("old", "new"), [("false", "true"), ("true", "false")])
+def test_turning_it_on_or_off_for_a_model_stops_the_gate(shop: Shop, old: str, new: str, user: str) -> None:
+    model = add_model(shop, user)
+    annotate(shop, model, old)
+    shop.lock()
+    commit_all(shop.root)
+    annotate(shop, model, new)
+    shop.lock()
+    review = shop.run("diff", "--fail-on", "risk", "-o", "json")
+    assert (review.status, [risk["rule"] for risk in review.json["risks"]]) == (1, ["setting"])
+    assert "sendUser" in shop.run("diff").out
+
+
+@pytest.mark.parametrize("user", MODEL_USERS)
+def test_moving_to_an_annotated_copy_of_a_model_stops_the_gate(shop: Shop, user: str) -> None:
+    model = add_model(shop, user)
+    shop.lock()
+    commit_all(shop.root)
+    annotate(shop, model)
+    shop.objects[model]["metadata"]["name"] = "renamed"
+    shop.objects = json.loads(json.dumps(shop.objects).replace('{"name": "own"}', '{"name": "renamed"}'))
+    shop.lock()
+    assert shop.run("diff", "--fail-on", "risk").status == 1
+
+
+def test_model_cannot_also_fix_the_header(shop: Shop) -> None:
+    name = OWNER_HEADER.title()
+    shop.objects[MODEL]["spec"]["defaultHeaders"] = {name: "someone"}
+    assert shop.errors() == []
+    annotate(shop, MODEL)
+    assert shop.errors() == [("InvalidSpec", f"spec.defaultHeaders.{name}")]
+
+
+@pytest.mark.parametrize("name", [ORDERS, MODEL])
+def test_false_changes_no_byte(shop: Shop, name: str) -> None:
     shop.lock()
     before = tree(shop.root / "rendered")
-    annotate(shop, value="false")
+    annotate(shop, name, "false")
     shop.lock()
     assert tree(shop.root / "rendered") == before
 
@@ -86,7 +156,7 @@ def test_misspelling_is_refused(shop: Shop, key: str) -> None:
     assert shop.errors() == [("UnknownField", f"metadata.annotations[{key}]")]
 
 
-@pytest.mark.parametrize("name", ["Agent-clerk", "Harness-runtime", "ModelConfig-model", "ConfigMap-extra"])
+@pytest.mark.parametrize("name", ["Agent-clerk", "Harness-runtime", "ConfigMap-extra"])
 def test_other_objects_are_refused(shop: Shop, name: str) -> None:
     shop.add("ConfigMap", "extra", key="value")
     annotate(shop, name)
@@ -94,7 +164,8 @@ def test_other_objects_are_refused(shop: Shop, name: str) -> None:
 
 
 @pytest.mark.parametrize("variant", ["kagent", "byo"])
-def test_other_runtimes_are_refused(shop: Shop, variant: str) -> None:
+@pytest.mark.parametrize("name", [ORDERS, MODEL])
+def test_other_runtimes_are_refused(shop: Shop, variant: str, name: str) -> None:
     if variant == "byo":
         shop.harness["byo"] = shop.harness.pop("kagent")
     else:
@@ -107,12 +178,13 @@ def test_other_runtimes_are_refused(shop: Shop, variant: str) -> None:
         shop.config["capabilities"] = ["CapabilityRecord-other.yaml"]
     shop.harness["workload"]["command"] = ["/agent"]
     assert shop.errors() == []
-    annotate(shop)
+    annotate(shop, name)
     assert shop.errors() == [INVALID]
 
 
 @pytest.mark.parametrize("target", ["kagent/v1", "kagent/v0"])
-def test_kagents_controller_is_refused(tmp_path: Path, target: str) -> None:
+@pytest.mark.parametrize("name", [ORDERS, MODEL])
+def test_kagents_controller_is_refused(tmp_path: Path, target: str, name: str) -> None:
     shop = KagentShop(tmp_path)
     shop.config["target"] = target
     shop.inline["tools"] = [{"mcp": {"server": SERVER, "tools": ["lookup"]}}]
@@ -123,7 +195,7 @@ def test_kagents_controller_is_refused(tmp_path: Path, target: str) -> None:
         shop.add("Agent", "clerk", type="Declarative", declarative=declarative)
         for value in shop.objects.values():
             value["apiVersion"] = "kagent.dev/v1alpha2"
-    annotate(shop, value="false")
+    annotate(shop, name, "false")
     assert shop.errors() == []
-    annotate(shop)
+    annotate(shop, name)
     assert shop.errors() == [INVALID]
