@@ -40,9 +40,8 @@ def _list_flags(flags: list[str], shared: list[list[Option]]) -> str:
     return ", ".join([*names, *(f"`{flag}`" for flag in flags)])
 
 
-def generate_page(program: str) -> str:
-    """Return the reference page of a program as Markdown. Options that commands share are described once."""
-    contexts = list(walk_commands(PROGRAMS[program], program))
+def _find_shared(contexts: list[click.Context]) -> list[list[Option]]:
+    """Return the uses of each option that several commands describe in the same words."""
     uses: dict[tuple[str, str | None], list[Option]] = {}
     for option in (parameter for context in contexts for parameter in context.command.params):
         if isinstance(option, Option) and not option.hidden:
@@ -53,6 +52,13 @@ def generate_page(program: str) -> str:
         is_taken = any(other[0].opts == same[0].opts for other in shared)
         if len(same) > 1 and len({namesake.help for namesake in same}) == 1 and not is_taken:
             shared.append(same)
+    return shared
+
+
+def generate_page(program: str) -> str:
+    """Return the reference page of a program as Markdown. Options that commands share are described once."""
+    contexts = list(walk_commands(PROGRAMS[program], program))
+    shared = _find_shared(contexts)
     sections = []
     for context in contexts:
         flags = [
