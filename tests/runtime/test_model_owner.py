@@ -2,17 +2,21 @@
 
 from __future__ import annotations
 
+import asyncio
 import json
 from collections.abc import Iterator
 from dataclasses import dataclass, field
+from functools import partial
 from pathlib import Path
 from typing import Any
 
+import httpx2
 import pytest
 
 from kagent_local.conformance.model import ModelRequest, Raw, scripted_model
 from kagent_runtime.config import ModelConfig
 from kagent_runtime.models.requests import OWNER_HEADER, PromptContext
+from kagent_runtime.models.sdk.relay import Relay
 from kagent_runtime.protocol import USER_HEADER
 from kagent_runtime.providers.errors.hints import Endpoint
 from kagent_runtime.providers.errors.reasons import RATE_LIMITED, REJECTED
@@ -165,6 +169,19 @@ def test_spent_budget_fails_after_one_request_and_keeps_the_history(
         gateway.spent.clear()
         user.reply()
     assert gateway.world.last.parts[: len(earlier)] == earlier
+
+
+def test_relay_does_not_forward_a_retry_after_a_spent_budget(gateway: Gateway) -> None:
+    gateway.spent["portal/ann"] = 429
+
+    async def send_twice() -> list[int]:
+        relay = Relay(gateway.world.origin, "/responses")
+        async with relay.listen() as url, httpx2.AsyncClient(trust_env=False) as cli:
+            post = partial(cli.post, f"{url}/responses", json={}, headers={OWNER_HEADER: "portal/ann"})
+            return [(await post()).status_code, (await post()).status_code]
+
+    assert asyncio.run(send_twice()) == [402, 402]
+    assert gateway.take_owners() == ["portal/ann"]
 
 
 @pytest.mark.parametrize("api", ENGINES)

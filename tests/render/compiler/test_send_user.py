@@ -111,6 +111,13 @@ def test_moving_to_an_annotated_copy_of_a_model_stops_the_gate(shop: Shop, user:
     assert shop.run("diff", "--fail-on", "risk").status == 1
 
 
+def test_lock_of_the_harness_shows_the_setting_of_its_summarizer(shop: Shop) -> None:
+    annotate(shop, add_model(shop, "summarizer"))
+    shop.lock()
+    locks = list(shop.root.glob("rendered/**/*.lock.yaml"))
+    assert ["sendUser: true" in path.read_text() for path in locks] == [True, True]
+
+
 def test_model_cannot_also_fix_the_header(shop: Shop) -> None:
     name = OWNER_HEADER.title()
     shop.objects[MODEL]["spec"]["defaultHeaders"] = {name: "someone"}
