@@ -185,7 +185,8 @@ class Replica:
         else:
             result = method(*arguments, **options)
         if name in ("list_served", "find_served"):
-            for each in arguments[1] if name == "find_served" else NAMES:
+            agents_read = arguments[1] if name == "find_served" else NAMES
+            for each in agents_read:
                 self.last_read[NAMES[each]] = len(world.history[NAMES[each]]), before[NAMES[each]]
         world.interrupt()
         return result
