@@ -33,7 +33,7 @@ def format_times(reports: Iterable[Path]) -> str:
     counts: Counter[str] = Counter()
     seconds: defaultdict[str, float] = defaultdict(float)
     for report in reports:
-        for case in ElementTree.parse(report).iter("testcase"):  # noqa: S314 - pytest has just written it
+        for case in ElementTree.parse(report).iter("testcase"):
             if case.find("skipped") is not None:
                 continue
             directory = find_directory(case.attrib["classname"])

@@ -10,6 +10,7 @@ from dataclasses import asdict, dataclass
 from typing import Literal
 
 import click
+from click.core import ParameterSource
 
 from kagent_apply.cli.options import ClientContext, client_command
 from kagent_apply.cli.owners import owner_not_found, owner_options, read_owner, refuse_gaps
@@ -48,6 +49,10 @@ def erase(context: ClientContext, owner: str | None, owner_end_user: str | None)
     chosen = read_owner(owner, owner_end_user)
     if chosen is None:
         raise click.UsageError("say whose conversations to erase, with `--owner`")
+    # An unset variable in `-n "$TEAM"` must not widen the erasure to every namespace.
+    source = click.get_current_context().get_parameter_source("namespace")
+    if not context.namespace and source is ParameterSource.COMMANDLINE:
+        raise click.UsageError("`--namespace` is empty; name a namespace, or omit the option to cover all")
     found = _find(context, chosen)
     if not found:
         raise owner_not_found(chosen, context.namespace)

@@ -33,7 +33,7 @@ def built(tmp_path_factory: pytest.TempPathFactory) -> Path:
     shutil.copytree(EXAMPLE, root / "examples/client", ignore=shutil.ignore_patterns("gen", "node_modules"))
     # With the flags of tests/oracles/build.sh, Go reuses the packages that it has already compiled.
     flags = {"CGO_ENABLED": "0", "GOFLAGS": "'-gcflags=all=-l -dwarf=false'"}
-    (commands,) = code_blocks(PAGE, "sh")
+    (commands,) = code_blocks(sections(PAGE, 2)["Build the Go example"], "sh")
     subprocess.run(["sh", "-ec", commands.text], cwd=root, env={**BUILD_ENVIRONMENT, **flags}, check=True)
     subprocess.run(
         ["go", "build", "./..."], cwd=root / "examples/client", env={**BUILD_ENVIRONMENT, **flags}, check=True

@@ -70,6 +70,13 @@ def test_archived_agent_stays_until_its_directory_is_listed(bare: Repository, co
     assert tree(bare.path / "rendered") == output
 
 
+def test_hint_says_if_its_entry_would_switch_on_an_archived_agent(bare: Repository) -> None:
+    start(bare, {**BUILT, "archive/old.yaml": agent("old"), "top.yaml": agent("top")}, APPS)
+    hints = {warning["source"]["path"]: warning["hint"] for warning in bare.run("check", "--strict").errors}
+    assert "also deploys `archive/old.yaml`" in hints["top.yaml"]
+    assert "also deploys" not in hints["archive/old.yaml"]
+
+
 def test_agent_that_returns_from_the_archive_is_new(bare: Repository) -> None:
     start(bare, BUILT, APPS)
     bare.write(ARCHIVED)

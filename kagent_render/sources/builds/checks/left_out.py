@@ -194,6 +194,10 @@ class LeftOutSearch:
         entry = f"add `- {directory}` to `spec.entrypoints`"
         if path in self.strays:
             hint = f"if it is deployed as it is, {entry}, or else include it in a listed build"
+            # An entry for `.` would also switch on the agents in `archive/`.
+            if deeper := self._strays_below.get(posixpath.dirname(path)):
+                hint += f"; that entry also deploys `{self._name(deeper)}`, unless you first move this file"
+                hint += " into a directory of its own and list that instead"
             return replace(self._describe(path, [path], hint), is_stray=True)
         if owner is None:
             return self._describe(path, [path], "include it in a build that `spec.entrypoints` lists")
@@ -238,6 +242,16 @@ class LeftOutSearch:
             naming=self._naming,
             owner=scope.checkout.to_project(owner.path) if owner else None,
         )
+
+    @cached_property
+    def _strays_below(self) -> dict[str, str]:
+        """The first stray file in a subdirectory of each directory that has one."""
+        found: dict[str, str] = {}
+        for path in sorted(self.strays):
+            for directory in parent_paths(path):
+                if directory != posixpath.dirname(path):
+                    found.setdefault(directory, path)
+        return found
 
     @cached_property
     def _naming(self) -> Naming:

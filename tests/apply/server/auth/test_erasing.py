@@ -113,6 +113,7 @@ def test_erase_deletes_exactly_one_owner(company: Company, who: str, ignores_fil
         (["--owner", "portal", "--owner-end-user", ""], 2),
         (["--owner", "portal\x1fmaria"], 2),
         (["--owner", "portal", "--owner-end-user", "Maria"], 1),
+        (["--owner", "portal", "--namespace", ""], 2),
         (["--owner", "maria"], 1),
         (["--owner", "pörtal"], 1),
     ],

@@ -91,6 +91,11 @@ def test_export_of_all_agents_is_text_without_a_warning(
     assert ("> hidden 3" in exported.out, "neighbor" in exported.out) == (True, False)
 
 
+def test_export_says_if_a_variable_narrows_it(company: Company, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("KAGENT_APPLY_NAMESPACE", NAMESPACE)
+    assert "KAGENT_APPLY_NAMESPACE" in company.cli("lead", *EXPORT[:-2]).err
+
+
 def test_reader_reads_by_id_only_the_agents_of_the_rule(
     company: Company, conversations: dict[str, str]
 ) -> None:
