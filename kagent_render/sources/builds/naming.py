@@ -57,6 +57,9 @@ def read_naming(text: bytes) -> Naming:
     decoded = text.decode(errors="replace")
     affixes = _AFFIX.findall(decoded)
     given = _GIVEN_NAME.findall(decoded) if _RENAMING.search(decoded) else []
+    # With a `delimiter`, a replacement edits a part of the name, and may take that part from any object.
+    if all(word in decoded for word in ("fieldPaths", "metadata.name", "delimiter")):
+        given.append("${REPLACED}")
     return Naming(
         given=frozenset(given),
         prefixes=frozenset(affix for field, affix in affixes if field.lower() == "prefix"),

@@ -177,6 +177,41 @@ def test_switched_off_agent_does_not_hold_back_a_longer_name(bare: Repository, n
     assert list_agents(bare) == ["clerk"]
 
 
+_PREFIXED = {"resources": ["../base"], "namePrefix": "prod-"}
+
+
+@pytest.mark.parametrize(
+    "edit",
+    [
+        {},
+        {"prod/kustomization.yaml": _PREFIXED | {"resources": []}},
+        {"prod/kustomization.yaml": None, "archive/prod/kustomization.yaml": _PREFIXED},
+    ],
+    ids=["unchanged", "emptied", "archived"],
+)
+def test_prefix_of_a_build_that_loses_its_entry_is_recognized(bare: Repository, edit: dict[str, Any]) -> None:
+    base = {"base/a.yaml": agent("support"), "base/kustomization.yaml": {"resources": ["a.yaml"]}}
+    start(bare, BUILT | base | {"prod/kustomization.yaml": _PREFIXED}, APPS, {"kustomize": "prod"})
+    bare.configure(entrypoints=[APPS])
+    bare.write(edit)
+    assert {error["reason"] for error in bare.run("render", "--keep-going").errors} == {"AgentNotCompiled"}
+    assert "prod-support" in list_agents(bare)
+
+
+def test_name_that_a_replacement_extends_is_recognized(bare: Repository) -> None:
+    source = {"name": "clerk", "fieldPath": "metadata.name"}
+    target = {
+        "select": {"name": "payer"},
+        "fieldPaths": ["metadata.name"],
+        "options": {"delimiter": "-", "index": 1},
+    }
+    replacing = {"replacements": [{"source": source, "targets": [target]}]}
+    start(bare, BUILT | {LISTED: {"resources": ["clerk.yaml", "payer.yaml"], **replacing}}, APPS)
+    bare.write({LISTED: {"resources": ["clerk.yaml"], **replacing}})
+    assert [error["reason"] for error in bare.run("render", "--keep-going").errors] == ["AgentNotCompiled"]
+    assert list_agents(bare) == ["clerk", "payer-clerk"]
+
+
 def test_prefix_of_a_deployer_that_is_commented_out_is_recognized(bare: Repository) -> None:
     renamed = {"namePrefix": "${STAGE}-", "nameSuffix": "-eu", "postBuild": {"substitute": {"STAGE": "qa"}}}
     ours = yaml.safe_dump(flux("./apps"))

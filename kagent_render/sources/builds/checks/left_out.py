@@ -60,6 +60,7 @@ class LeftOutSearch:
         self._builds = builds
         self._built = built
         self._found: list[LeftOut] = []
+        self._namings: dict[Candidate, Naming] = {}
         self.strays: set[str] = set()
 
     def select_unread(self, paths: Iterable[str]) -> list[str]:
@@ -118,7 +119,24 @@ class LeftOutSearch:
                 continue
             if scope.checkout.find_chart(path) is None and self._needs_build(path):
                 found.append(replace(self._describe_file(path, dropped[path]), naming=naming))
-        return [*found, *self._found]
+        return [self._add_unlisted_naming(left_out) for left_out in (*found, *self._found)]
+
+    def _add_unlisted_naming(self, left_out: LeftOut) -> LeftOut:
+        """Return `left_out` with the names that it got from a build whose entry has just been removed."""
+        paths = map(self._scope.checkout.to_repository, left_out.paths)
+        namings = [left_out.naming, self._all_affixes]
+        for build in self._scope.graph.select_leading_to(paths):
+            if build not in self._namings:
+                self._namings[build] = self._read_naming([build])
+            namings.append(self._namings[build])
+        return replace(left_out, naming=merge_namings(namings))
+
+    @cached_property
+    def _all_affixes(self) -> Naming:
+        """The prefixes and suffixes in all builds' files. One that was moved or emptied leads to nothing."""
+        files = {build.path for build in self._scope.graph.all_candidates}
+        written = merge_namings([read_naming(self._scope.checkout.peek(path)) for path in files])
+        return replace(written, given=frozenset())
 
     def _find_dropped_files(self) -> dict[str, Candidate]:
         """Map each manifest or kustomization that one of the builds seems to have dropped to that build."""
