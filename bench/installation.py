@@ -3,8 +3,11 @@
 from __future__ import annotations
 
 import sys
+from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
+
+import yaml
 
 from bench.measure import run
 
@@ -27,6 +30,16 @@ class Installation:
     @property
     def kagent_apply(self) -> Path:
         return self.programs / "kagent-apply"
+
+    def list_shipped_settings(self) -> set[str]:
+        """Return the settings in this checkout's manifests, by their names in `Settings`."""
+        shipped = yaml.safe_load((self.source / "kustomize/apply/settings.yaml").read_text())
+        return {name.replace("-", "_") for name in shipped}
+
+    def select_known(self, settings: Mapping[str, object]) -> dict[str, object]:
+        """Return some settings without those that our manifests have gained since, which it would refuse."""
+        newer = CURRENT.list_shipped_settings() - self.list_shipped_settings()
+        return {name: value for name, value in settings.items() if name not in newer}
 
 
 CURRENT = Installation(Path(__file__).parents[1], Path(sys.executable).parent)

@@ -10,11 +10,10 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
-import yaml
-
 from bench.installation import CURRENT, Installation
 from bench.measure import user_environment
 from bench.repository import Repository, commit_agents
+from kagent_apply.settings.model import flag_name
 from tests.apply.shipped import ShippedSettings
 
 _READY = re.compile(rb"ready on (127\.0\.0\.1:\d+)")
@@ -41,9 +40,9 @@ def run_server(
     repository = Repository(directory, installation)
     if not repository.root.exists():
         commit_agents(repository, 1)
-    # A base commit refuses the settings that our manifests have gained since.
-    newer = _list_shipped(CURRENT) - _list_shipped(installation)
-    known = [flag for flag in shipped.flags if flag.removeprefix("--").partition("=")[0] not in newer]
+    known = [
+        f"{flag_name(name)}={value}" for name, value in installation.select_known(shipped.values).items()
+    ]
     command = [str(installation.kagent_apply), "serve", *known, f"--store={store}", *backend]
     command += [f"--repo={repository.root}", f"--state={directory / 'state'}", *flags]
     environment = user_environment()
@@ -82,8 +81,3 @@ def run_module(module: str, *arguments: str, installation: Installation = CURREN
     ) as process:
         assert process.stdout is not None
         yield Server(process.stdout.readline().strip(), process.pid)
-
-
-def _list_shipped(installation: Installation) -> set[str]:
-    """Return the names of the settings in an installation's manifests."""
-    return set(yaml.safe_load((installation.source / "kustomize/apply/settings.yaml").read_text()))

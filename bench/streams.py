@@ -52,7 +52,9 @@ def run_gateway(
     commit_agents(repository, 1)
     namespace, harness, template = FIRST_AGENT
     with postgresql.running() as database:
-        settings = json.dumps(shipped.values | {"store": database.fresh_database()})
+        settings = json.dumps(
+            installation.select_known(shipped.values) | {"store": database.fresh_database()}
+        )
         arguments = source.address, str(repository.root), str(directory / "state"), settings
         with run_module(SERVERS, "gateway", *arguments, installation=installation) as gateway:
             tokens: dict[str, str] = {}
